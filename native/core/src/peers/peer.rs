@@ -45,6 +45,7 @@ pub(super) struct Peer {
     pub(super) is_gone: bool,
     /// The source that is charged for this name until the peer is connected.
     pub(super) named_by: Option<IpAddr>,
+    is_unreachable: bool,
     is_logged_unreachable: bool,
     lines: Backoff,
 }
@@ -67,6 +68,7 @@ impl Peer {
             is_leaving: false,
             is_gone: false,
             named_by: Some(source),
+            is_unreachable: false,
             is_logged_unreachable: false,
             lines: LINES,
         }
@@ -80,6 +82,7 @@ impl Peer {
     /// Takes note of a connection that began, failed or ended. Returns what the log should say.
     pub(super) fn report(&mut self, now: Time, node: &NodeName, report: Report) -> Option<Event> {
         let since = self.connected_since.take();
+        self.is_unreachable = report == Report::Unreachable;
         match report {
             Report::Connected => {
                 self.connected_since = since.or(Some(now));
@@ -146,7 +149,9 @@ impl Peer {
             form: self.form,
             secret_index: self.secret_index,
             loss: window.map(|window| window.loss),
-            clock_off_ms: window.and_then(|window| window.clock_ahead(now)),
+            clock_off_ms: window.map(|window| window.clock_ahead(now)),
+            is_unreachable: self.is_unreachable,
+            shared_ago: self.window.shared_at.map(|at| now.time - at),
         }
     }
 }

@@ -115,8 +115,10 @@ fn a_peer_goes_through_its_states() {
         panic!("{:?}", state(&host, secs(4)))
     };
     assert!((750..=1000).contains(&remaining.as_millis()), "{remaining:?}");
+    assert!(peer(&host, secs(4)).is_unreachable);
     host.node.report(secs(5), &name("peer@host"), Report::Connected);
     assert_eq!(state(&host, secs(5)), PeerState::Connected);
+    assert!(!peer(&host, secs(5)).is_unreachable);
     host.node.report(secs(500), &name("peer@host"), Report::Down);
     assert_eq!(state(&host, secs(500)), PeerState::Down);
 }
