@@ -105,24 +105,6 @@ defmodule NativeGossip.MixProject do
           guides ++ internals ++ ~w(CHANGELOG.md LICENSE-MIT LICENSE-APACHE THIRD-PARTY.md),
       assets: %{"docs/performance" => "performance"},
       groups_for_extras: [Guides: guides, Internals: internals],
-      groups_for_modules: [
-        Interface: [
-          NativeGossip,
-          NativeGossip.Strategy,
-          NativeGossip.Options,
-          NativeGossip.Status,
-          NativeGossip.Peer,
-          NativeGossip.ClusterMap,
-          NativeGossip.Await,
-          NativeGossip.Telemetry,
-          NativeGossip.Events,
-          NativeGossip.Probe,
-          NativeGossip.Probe.Cause,
-          NativeGossip.Doctor,
-          NativeGossip.Doctor.Kind
-        ],
-        Internals: ~r/^NativeGossip\./
-      ],
       # In dev the demo and the benchmark are compiled as well.
       filter_modules: ~r/^Elixir\.(Mix|NativeGossip(?!\.(Dev|Demo|Bench|Test)))/
     ]

@@ -84,7 +84,8 @@ defmodule NativeGossip.Bench.Latency do
       topology: :lan,
       heartbeat_form: :plain,
       authentication: :compatible,
-      prober: nil
+      prober: nil,
+      warnings: []
     }
 
     {:ok, loop} = Loop.start_link(native, about)

@@ -12,7 +12,7 @@ defmodule NativeGossip.Bench.Snapshots do
 
   alias NativeGossip.Bench.{Probe, Sender, Settled, Table}
   alias NativeGossip.Dev.Beam
-  alias NativeGossip.{Loop, Peer, Topologies}
+  alias NativeGossip.{Loop, Status, Topologies}
 
   @rate 200
   @questions 50
@@ -46,19 +46,13 @@ defmodule NativeGossip.Bench.Snapshots do
       title:
         "What a question to a loop of #{peers} peers takes, ms: median and longest of #{@questions}",
       columns: [
-        question: "question",
         asked: "loop answers",
         asked_longest: "longest",
-        made: "structs are made",
+        made: "structs and findings are made",
         made_longest: "longest",
         size: "kB of the result"
       ],
-      rows:
-        for question <- [:status, :peers] do
-          beam
-          |> Beam.call(__MODULE__, :times, [question], 60_000)
-          |> Map.put(:question, Atom.to_string(question))
-        end
+      rows: [Beam.call(beam, __MODULE__, :times, [], 60_000)]
     }
   end
 
@@ -89,14 +83,20 @@ defmodule NativeGossip.Bench.Snapshots do
   end
 
   @doc "What the parts of a question take."
-  @spec times(:status | :peers) :: %{atom => number}
-  def times(question) do
+  @spec times() :: %{
+          asked: float,
+          asked_longest: float,
+          made: float,
+          made_longest: float,
+          size: integer
+        }
+  def times do
     %{loop: loop, native: native} = Topologies.find!(:lan)
 
     rounds =
       for _ <- 1..@questions do
-        {asked, {:ok, fields}} = :timer.tc(fn -> Loop.ask(loop, native, question, 5_000) end)
-        {made, result} = :timer.tc(fn -> structs(question, fields) end)
+        {asked, {:ok, fields}} = :timer.tc(fn -> Loop.snapshot(loop, native, 5_000) end)
+        {made, result} = :timer.tc(fn -> Status.new(:lan, fields, %{}) end)
         Process.sleep(20)
         {[asked, made], :erts_debug.flat_size(result) * 8}
       end
@@ -112,9 +112,6 @@ defmodule NativeGossip.Bench.Snapshots do
       size: div(size, 1_000)
     }
   end
-
-  defp structs(:status, fields), do: NativeGossip.Status.new(:lan, fields)
-  defp structs(:peers, peers), do: Enum.map(peers, &Peer.new/1)
 
   @doc "What packets and calls notice while somebody asks with this pause, in ms, for this time."
   @spec notice(:inet.port_number(), nil | non_neg_integer, pos_integer) ::

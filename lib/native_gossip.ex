@@ -1,174 +1,138 @@
 defmodule NativeGossip do
   @moduledoc """
-  What can be asked of the topologies that run with `NativeGossip.Strategy` on this node.
+  Inspects and controls the topologies that run `NativeGossip.Strategy` on this node.
 
-      NativeGossip.counters(:lan)
-      #=> %{sent: 12, received: 37, accepted: 25, …}
+      NativeGossip.status(:lan)
+      #=> #NativeGossip.Status<lan: 2 peers connected ...>
 
-  A topology is named as in the configuration of libcluster. Where two supervisors run topologies of one
-  name, give the pid of a strategy instead: `topologies/0` has them.
+  Functions take the name of a topology in your libcluster config. If two supervisors use the same name, pass a pid from
+  `topologies/0` instead. Except for `await/2`, they raise `ArgumentError` if the topology isn't running.
   """
 
-  alias NativeGossip.{
-    Await,
-    ClusterMap,
-    Events,
-    Native,
-    Peer,
-    Prober,
-    Snapshot,
-    Status,
-    Topologies
-  }
+  alias NativeGossip.{Await, ClusterMap, Events, Native, Peer, Status, Topologies}
 
-  @typedoc "The name of a topology in the configuration of libcluster."
+  @typedoc "The name of a topology in the libcluster config."
   @type topology :: atom
 
   @doc """
-  The topologies that run, each with the pid of its strategy, in the order of their names.
+  Returns the running topologies and the pids of their strategies, sorted by name.
 
       NativeGossip.topologies()
       #=> [lan: #PID<0.231.0>]
   """
   @spec topologies() :: [{topology, pid}]
-  def topologies,
-    do: for(entry <- Topologies.all(), do: {entry.topology, entry.strategy})
+  def topologies, do: Enum.map(Topologies.all(), &{&1.topology, &1.strategy})
 
   @doc """
-  How a topology is at this moment: its socket, the interfaces, what was sent, taken and refused, and what does
-  not work. `NativeGossip.Status` has the fields, and prints well.
+  Returns the state of a topology and its open findings. See `NativeGossip.Status`.
 
-      NativeGossip.status(:lan)
-      #=> #NativeGossip.Status<lan: 2 peers connected …>
+  This briefly interrupts the process that handles packets, so don't call it for every request.
 
-  The loop is asked, and answers between two batches of packets: it is for people and dashboards, and not for each request
-  of an application. `counters/1` asks nobody.
-
-  Raises `ArgumentError` with the topologies that run where the given one does not, or runs more than once; and
-  `RuntimeError` where it does not answer within 5 s. Leaves no message to the caller.
-
-  Not for handlers of telemetry: many of them run in the loop itself, which would wait for its own answer. There it
-  raises `RuntimeError`, too.
+  Raises `RuntimeError` if the topology doesn't answer within 5 seconds, or if its own telemetry handler calls this.
   """
   @spec status(topology | pid) :: Status.t()
-  def status(topology_or_pid) do
-    {topology, fields} = Snapshot.take!(topology_or_pid, :status)
-    Status.new(topology, fields)
+  def status(topology) do
+    {status, _peers} = Topologies.snapshot!(Topologies.find!(topology))
+    status
+  end
+
+  @doc "Returns `status/1` for all running topologies, sorted by name."
+  @spec status() :: [Status.t()]
+  def status do
+    Enum.flat_map(Topologies.all(), fn entry ->
+      case Topologies.snapshot(entry) do
+        {:ok, {status, _peers}} -> [status]
+        {:error, %ArgumentError{} = _stopped} -> []
+        {:error, exception} -> raise exception
+      end
+    end)
   end
 
   @doc """
-  The status of each topology that runs, in the order of their names. One that stops meanwhile is left out.
-  """
-  @spec status() :: [Status.t()]
-  def status,
-    do: for({topology, fields} <- Snapshot.take_all(:status), do: Status.new(topology, fields))
-
-  @doc """
-  The peers of a topology at this moment: those of whom it has heard, in the order of their names, and as many as
-  option `max_peers` at most. `NativeGossip.Peer` has the fields.
+  Returns the nodes that a topology has heard, sorted by name. See `NativeGossip.Peer`.
 
       NativeGossip.peers(:lan) |> NativeGossip.Peer.table() |> IO.puts()
 
-  Raises as `status/1`.
+  Raises like `status/1`.
   """
   @spec peers(topology | pid) :: [Peer.t()]
-  def peers(topology_or_pid) do
-    {_topology, peers} = Snapshot.take!(topology_or_pid, :peers)
-    causes = causes(topology_or_pid)
-    hidden = Enum.map(Node.list(:hidden), &Atom.to_string/1)
-    peers = for peer <- peers, do: peer |> Peer.new() |> Peer.complete(causes, hidden)
-    Enum.sort_by(peers, & &1.name)
-  end
-
-  defp causes(topology_or_pid) do
-    %{prober: prober} = Topologies.find!(topology_or_pid)
-    if prober, do: Prober.causes(prober), else: %{}
+  def peers(topology) do
+    {_status, peers} = Topologies.snapshot!(Topologies.find!(topology))
+    peers
   end
 
   @doc """
-  The cluster at one look: who hears whom, by which interface, how long ago and with how much loss, and who is
-  connected to whom. `NativeGossip.ClusterMap` has the fields, and what is printed of it.
+  Asks all connected nodes what they hear, and returns the cluster at a glance. See `NativeGossip.ClusterMap`.
 
       NativeGossip.map(:lan) |> IO.puts()
 
-  All connected nodes are asked at once, by `:erpc`. `timeout` is how long to wait for each of them, in ms, 6,000
-  without it: after it the map is there, and shows who did not answer. Nodes without native_gossip are shown as such.
-  From outside of the cluster, `mix native_gossip.map` does the same.
+  ## Options
 
-  Raises `ArgumentError` with the topologies that run where the given one does not run on this node, and where an
-  option is wrong. No node is connected to for it, and no message is left to the caller.
+    * `:timeout`: how long to wait for the answers, from 500 to 600,000 milliseconds. Defaults to `6_000`.
   """
   @spec map(topology, [ClusterMap.option()]) :: ClusterMap.t()
   defdelegate map(topology, options \\ []), to: ClusterMap, as: :make
 
   @doc """
-  What a topology has counted since its strategy started: heartbeats `sent`, packets `received`,
-  heartbeats of other nodes (`accepted`) and those of them that are signed with none of our secrets
-  (`accepted_unsigned`), copies of them and late ones (`copied`), peers `announced`, own heartbeats
-  that came back (`echoed`), and packets refused, by cause: `malformed`, `doctor`, `name`, `undecryptable`,
-  `unsealed`, `signature`, `unsigned`, `stale`, `replayed`, `twin`, `cluster`, `filtered`, `over_limit`.
+  Returns what a topology has counted since it started. This is cheap and never waits.
 
-  Calls no process, and never waits. Raises `ArgumentError` with the topologies that run where the given one
-  does not, or runs more than once.
+  | counter | counts |
+  |---|---|
+  | `sent` | heartbeats sent, once for all interfaces and seeds |
+  | `received` | all packets received |
+  | `accepted`, `accepted_unsigned` | heartbeats of other nodes, and the unsigned ones among them |
+  | `copied` | heartbeats that arrived twice or out of order |
+  | `echoed` | this node's own heartbeats that came back |
+  | `announced` | attempts to connect |
+  | `doctor` | test packets of `NativeGossip.Doctor` |
+  | `undecryptable`, `unsealed`, `signature`, `malformed`, `unsigned`, `twin`, `stale`, `replayed`, `name`, `cluster`, `filtered`, `over_limit` | refused packets, by their `NativeGossip.Finding` |
   """
   @spec counters(topology | pid) :: %{atom => non_neg_integer}
-  def counters(topology_or_pid), do: Topologies.find!(topology_or_pid).native |> Native.counters()
+  def counters(topology), do: Native.counters(Topologies.find!(topology).native)
 
   @doc """
-  Has this node say that it is about to stop, so that nobody connects to it any more.
+  Announces that this node is shutting down, so that other nodes stop connecting to it.
 
-  With a secret, four signed heartbeats within a second say so. Then, and without a secret at once, no more
-  heartbeats are sent and no peers are connected to. Nodes of this strategy connect to this one no more until
-  it speaks again; nodes of the stock strategy hear nothing new of it. Nobody is disconnected.
+  With a secret, the topology sends four farewell heartbeats within a second. Then it sends nothing and connects to no
+  node until its strategy restarts. Existing connections stay open.
 
-  For a rolling deploy, call it before the supervisors stop, and give the heartbeats their second:
+  The call returns at once, so give the heartbeats their second:
 
-      # in the module of your application
+      # in your Application module
       def prep_stop(state) do
-        for {_topology, strategy} <- NativeGossip.topologies(), do: NativeGossip.drain(strategy)
+        NativeGossip.drain(:lan)
         Process.sleep(1_000)
         state
       end
-
-  It is for good: only a strategy that is started again speaks again, also one that crashed and that its
-  supervisor restarts. Returns before the heartbeats are sent. Raises as `counters/1`.
   """
   @spec drain(topology | pid) :: :ok
-  def drain(topology_or_pid) do
-    %{topology: topology, native: native} = Topologies.find!(topology_or_pid)
-    :ok = Native.drain(native)
-    Events.emit(topology, {:node_drained, %{}})
+  def drain(topology) do
+    entry = Topologies.find!(topology)
+    :ok = Native.drain(entry.native)
+    Events.emit(entry.topology, {:node_drained, %{}})
   end
 
   @doc """
-  Which nodes sign: counts of the names whose heartbeats were taken within the last day, each by its last one.
+  Counts the other nodes heard within the last day, by how they signed their last heartbeat.
 
       NativeGossip.readiness(:lan)
       #=> %{signed: [7, 2], unsigned: 1}
 
-  `signed` has a count for each secret, in the order of option `secret`: while a secret is changed, the old one
-  may go when its count is 0 on every node. `unsigned` are those that do not sign, or with none of our secrets:
-  at 0, `authentication: :required` refuses nobody who was heard. This node itself is not among them.
-
-  The counts are up to three seconds old. Without a secret, `signed` is `[]`. Raises as `counters/1`.
+  `signed` has a count for each entry of the `secret` option. You can remove a secret once its count is 0 on every node,
+  and set `authentication: :required` once `unsigned` is 0. The counts are up to three seconds old.
   """
   @spec readiness(topology | pid) :: %{signed: [non_neg_integer], unsigned: non_neg_integer}
-  def readiness(topology_or_pid),
-    do: Topologies.find!(topology_or_pid).native |> Native.readiness()
+  def readiness(topology), do: Native.readiness(Topologies.find!(topology).native)
 
   @doc """
-  Waits until other nodes are connected, at the latest until the timeout.
+  Waits until other nodes are connected. Takes the options `:nodes` and `:timeout` of `NativeGossip.Await`.
 
       NativeGossip.await(:lan, nodes: 2, timeout: 10_000)
       #=> {:ok, %{connected: [:"b@10.0.0.6", :"c@10.0.0.7"], absent: [], heard: 2, waited_ms: 812}}
 
-  `nodes` is how many others, or a list of their names; `timeout` is in ms, 10,000 without it. After the timeout
-  it returns `{:error, seen}`, with the same of what it saw: `absent` are those awaited by name that are not
-  connected, `heard` is how many other nodes were heard within the last day, nil where the topology does not run.
-
-  It need not run yet. Nothing is logged, no message is left to the caller. Raises `ArgumentError` where an option
-  is wrong. `NativeGossip.Await` is the same for a supervisor.
+  After the timeout, it returns the same map with `:error`. `absent` lists the nodes that you named and that aren't
+  connected. `heard` counts the nodes heard within the last day, and is nil if the topology isn't running.
   """
-  @spec await(topology, [Await.option()]) :: {:ok, Await.seen()} | {:error, Await.seen()}
+  @spec await(topology, [Await.option()]) :: {:ok | :error, Await.seen()}
   defdelegate await(topology, options), to: Await
 end

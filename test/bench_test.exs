@@ -4,8 +4,6 @@ defmodule NativeGossip.BenchTest do
   alias NativeGossip.Bench
   alias NativeGossip.Bench.{Machine, Table}
 
-  doctest NativeGossip.Bench.Table
-
   @table %Table{
     name: "test",
     title: "A table",

@@ -2,7 +2,7 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
   # It changes the environment and the working directory.
   use ExUnit.Case, async: false
 
-  alias Mix.NativeGossip.Precompiled
+  alias Mix.NativeGossip.Library
   alias Mix.Tasks.Compile.NativeGossip
 
   @moduletag :tmp_dir
@@ -61,9 +61,9 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
       })
 
       System.put_env("TARGET_CPU", "cortex_a7")
-      assert Precompiled.fetch() == {:ok, "armv7-unknown-linux-gnueabihf"}
+      assert Library.fetch!(quiet: true) == "armv7-unknown-linux-gnueabihf"
       System.put_env("TARGET_CPU", "arm1176jzf_s")
-      assert {:error, _} = Precompiled.fetch()
+      assert_raise Mix.Error, ~r/no precompiled library/, &compile/0
     end
 
     test "refuses a damaged library" do

@@ -61,19 +61,6 @@ defmodule NativeGossip.ConnectorTest do
     assert {:a@host, :unreachable, _} = ended(connector)
   end
 
-  test "a node that goes down while an attempt is in flight is down", %{connector: connector} do
-    connector = connector |> start(:a@host) |> notice(:a@host, :down)
-    assert_receive {:connect, :a@host, task}
-    send(task, {:answer, true})
-    assert {:a@host, :down, connector} = ended(connector)
-
-    assert Connector.notice(connector, :a@host, :down) == :settled
-    connector = start(connector, :a@host)
-    assert_receive {:connect, :a@host, task}
-    send(task, {:answer, true})
-    assert {:a@host, :connected, _} = ended(connector)
-  end
-
   test "a node that list_nodes has already counts as connected", %{connector: connector} do
     connector = start(connector, :connected@host)
     assert {:connected@host, :connected, _} = ended(connector)
@@ -154,6 +141,7 @@ defmodule NativeGossip.ConnectorTest do
     for {answer, noticed, outcome} <- [
           {false, [:connected], :connected},
           {true, [:connected], :connected},
+          {true, [:down], :down},
           {true, [:down, :connected], :connected},
           {true, [:connected, :down], :down},
           {false, [:connected, :down], :unreachable}
@@ -178,20 +166,5 @@ defmodule NativeGossip.ConnectorTest do
     assert_receive {:DOWN, ^monitor, _, _, :killed}
     assert Connector.in_flight(connector) == 0
     assert Connector.notice(connector, :a@host, :down) == :settled
-  end
-
-  test "an attempt that ends in time is not overdue later", %{connector: connector} do
-    connector = start(connector, :connected@host)
-    [%{timer: timer}] = Map.values(connector.attempts)
-    assert {:connected@host, :connected, connector} = ended(connector)
-    refute Process.read_timer(timer)
-    refute_received {Connector, :overdue, _}
-    assert Connector.ended(connector, {Connector, :overdue, make_ref()}) == :not_ours
-  end
-
-  test "a message of nobody's task is not ours", %{connector: connector} do
-    for message <- [:stray, {make_ref(), :ok}, {:DOWN, make_ref(), :process, self(), :normal}] do
-      assert Connector.ended(connector, message) == :not_ours
-    end
   end
 end

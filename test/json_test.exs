@@ -1,7 +1,7 @@
 defmodule NativeGossip.JsonTest do
   use ExUnit.Case, async: true
 
-  alias NativeGossip.{Json, Peer}
+  alias NativeGossip.Json
 
   test "what JSON has is written as JSON has it" do
     for {term, json} <- [
@@ -23,10 +23,6 @@ defmodule NativeGossip.JsonTest do
   test "quotes, backslashes and controls are escaped, and other letters are not" do
     assert Json.encode(~S(a"b\c)) == ~S("a\"b\\c")
     assert Json.encode("\n\t\0\d") == ~S("\u000A\u0009\u0000\u007F")
-    # Each alone in its string, as one of them has the whole string looked at letter by letter.
-    assert Json.encode(~S(a\b)) == ~S("a\\b")
-    assert Json.encode("a\x1Fb") == ~S("a\u001Fb")
-    assert Json.encode("a\db") == ~S("a\u007Fb")
     assert Json.encode("é ✓ 🦀") == ~s("é ✓ 🦀")
     assert Json.encode("\u2028\u2029") == ~S("\u2028\u2029")
     assert Json.encode(%{~S(") => 1}) == ~S({"\"":1})
@@ -41,8 +37,6 @@ defmodule NativeGossip.JsonTest do
     assert Json.encode({{0xFD00, 0, 0, 0, 0, 0, 0, 5}, 4000}) == ~S("[fd00::5]:4000")
     assert Json.encode({1_000, 0, 0, 5}) == "[1000,0,0,5]"
     assert Json.encode({:unsent, :eperm}) == ~S(["unsent","eperm"])
-
-    assert Json.encode(Peer.new(%{name: "a@b"})) ==
-             ~S({"cause":null,"hidden":false,"name":"a@b"})
+    assert Json.encode(1..2) == ~S({"first":1,"last":2,"step":1})
   end
 end

@@ -54,6 +54,6 @@ defmodule NativeGossip.ManyTopologiesTest do
     heard = fn -> Beam.call(beam, Inside, :counters, [:one]).echoed end
     Await.until("both have heard each other", heard, &(&1 > 8))
     assert [line] = for({:warning, line} <- Beam.logs(beam), do: line)
-    assert line =~ "topology :one of this node has the same group, port and secret"
+    assert line =~ "topology :one on this node has the same group, port and secret"
   end
 end

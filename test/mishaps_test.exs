@@ -66,26 +66,30 @@ defmodule NativeGossip.MishapsTest do
   end
 
   @tag :capture_log
-  test "stray calls, casts, messages and exits end neither the strategy nor the seeds' process" do
+  test "stray calls, casts, messages and exits don't end the strategy" do
     strategy = start()
     stranger = spawn(fn -> :ok end)
 
-    for pid <- [strategy, seeds(strategy)] do
-      for stray <- [:stray, :counters, {:gossip_peer, "a@b"}, {:nodedown, 1, []}, nil] do
-        assert GenServer.call(pid, stray) == {:error, :unknown_call}
-        GenServer.cast(pid, stray)
-        send(pid, stray)
-      end
-
-      for reason <- [:normal, :shutdown, :kill_me] do
-        send(pid, {:EXIT, stranger, reason})
-        send(pid, {:DOWN, make_ref(), :process, stranger, reason})
-      end
-
-      # As :sys and a supervisor's functions ask.
-      assert GenServer.call(pid, :which_children) == {:error, :unknown_call}
-      assert %{} = :sys.get_state(pid)
+    for stray <- [
+          :stray,
+          {:nodedown, :a@hōst, 1},
+          :counters,
+          {:gossip_peer, "a@b"},
+          {:nodedown, 1, []},
+          nil
+        ] do
+      assert GenServer.call(strategy, stray) == {:error, :unknown_call}
+      GenServer.cast(strategy, stray)
+      send(strategy, stray)
     end
+
+    for reason <- [:normal, :shutdown, :kill_me] do
+      send(strategy, {:EXIT, stranger, reason})
+      send(strategy, {:DOWN, make_ref(), :process, stranger, reason})
+    end
+
+    # As :sys and a supervisor's functions ask.
+    assert GenServer.call(strategy, :which_children) == {:error, :unknown_call}
 
     assert %{} = NativeGossip.counters(strategy)
   end

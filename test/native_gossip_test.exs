@@ -4,18 +4,16 @@ defmodule NativeGossipTest do
   """
   use ExUnit.Case
 
-  alias NativeGossip.{ClusterMap, Doctor}
   alias NativeGossip.Dev.{Await, FreePort, LogLines}
   alias NativeGossip.Test.Topology
 
   @moduletag :capture_log
 
-  defp start(topologies, name \\ nil) do
+  defp start(topologies) do
     topologies =
       for name <- topologies, do: {name, Topology.spec(FreePort.udp(), secret: "hunter2")}
 
-    options = if name, do: [name: name], else: []
-    child = {Cluster.Supervisor, [topologies, options]}
+    child = {Cluster.Supervisor, [topologies]}
     start_supervised!(Supervisor.child_spec(child, id: make_ref()))
   end
 
@@ -44,39 +42,14 @@ defmodule NativeGossipTest do
     assert Enum.all?(counters, fn {_key, count} -> is_integer(count) end)
   end
 
-  test "before anybody is heard no name signs and none does not, with a count for each secret" do
-    for {secret, signed} <- [{nil, []}, {"hunter2", [0]}, {["hunter2", "hunter3"], [0, 0]}] do
-      spec = Topology.spec(FreePort.udp(), secret: secret)
-      start_supervised!({Cluster.Supervisor, [[lan: spec]]}, id: secret)
-      read = fn -> NativeGossip.readiness(:lan) end
-      Await.until("the loop has said it", read, &(&1 == %{unsigned: 0, signed: signed}))
-      stop_supervised!(secret)
-    end
-  end
-
-  test "a topology that does not run is neither drained nor asked who signs" do
-    start([:lan])
-
-    for asked <- [:lann, self()], call <- [&NativeGossip.drain/1, &NativeGossip.readiness/1] do
-      assert_raise ArgumentError, ~r/Those that run are: :lan\./, fn -> call.(asked) end
-    end
-  end
-
   test "a topology that does not run is refused with those that do" do
-    start([:lan, :wan])
+    supervisor = start([:lan, :wan])
 
-    for unknown <- [:lann, "lan", nil, 1, {:lan, node()}] do
+    for unknown <- [:lann, supervisor, "lan", nil, 1, {:lan, node()}] do
       message = refusal(unknown)
-      assert message =~ "#{inspect(unknown)} is not a topology that runs"
-      assert message =~ "Those that run are: :lan, :wan."
+      assert message =~ "#{inspect(unknown)} isn't a running topology"
+      assert message =~ "Running: :lan, :wan"
     end
-  end
-
-  test "where no topology runs the refusal says how to start one" do
-    message = refusal(:lan)
-    assert message =~ "None runs."
-    assert message =~ "Start Cluster.Supervisor with a topology"
-    assert NativeGossip.topologies() == []
   end
 
   test "two topologies of one name run side by side, and are told apart by their pids" do
@@ -89,57 +62,22 @@ defmodule NativeGossipTest do
     for pid <- [one, other], do: assert(message =~ inspect(pid))
     for pid <- [one, other], do: assert(%{sent: 0} = NativeGossip.counters(pid))
 
+    assert %{nodes: [%{status: :answered}]} = NativeGossip.map(:lan)
+
     GenServer.stop(one, :shutdown)
     Await.until("another one runs", &NativeGossip.topologies/0, &(length(&1) == 2))
     refute {:lan, one} in NativeGossip.topologies()
     assert {:lan, other} in NativeGossip.topologies()
   end
 
-  test "the doctor looks at a topology that runs, wherever its options were written" do
-    start([:lan])
-    assert {:lan, options} = Doctor.Config.of(:lan, port: 4000)
-
-    assert [{:multicast_if, "127.0.0.1"}, {:port, 4000}, {:secret, "hunter2"}] =
-             Enum.sort(options)
-
-    assert %{interval_ms: 5_000} = Doctor.Running.of(:lan)
-  end
-
-  test "the doctor hears of a topology that runs twice, and a map of names that are no atoms" do
-    start([:lan, "text"])
-    start([:lan])
-    assert %{interval_ms: 5_000} = Doctor.Running.of(:lan)
-    assert %{"topologies" => ["lan", ~s("text")], "runs" => true} = ClusterMap.Answer.give(:lan)
-  end
-
   test "a strategy that dies takes its entry along" do
     supervisor = start([:lan])
     strategy = strategy(supervisor)
     Supervisor.terminate_child(supervisor, :lan)
-    assert refusal(:lan) =~ "None runs."
-    assert refusal(strategy) =~ "is not the process of a strategy"
+    assert refusal(:lan) =~ "Cluster.Supervisor"
+    assert refusal(strategy) =~ "isn't a running topology"
     entries = fn -> Registry.keys(NativeGossip.Topologies, strategy) end
     Await.until("the entry is gone", entries, &(&1 == []))
-  end
-
-  test "the supervisor's name or pid, given by mistake, harms nobody" do
-    name = __MODULE__.Supervisor
-    supervisor = start([:lan], name)
-    strategy = strategy(supervisor)
-
-    log =
-      ExUnit.CaptureLog.capture_log(fn ->
-        for _ <- 1..5 do
-          assert refusal(name) =~ "is not a topology that runs"
-          assert refusal(supervisor) =~ "is not the process of a strategy"
-          assert refusal(self()) =~ "Those that run are: :lan."
-        end
-      end)
-
-    refute log =~ "hunter2"
-    assert Process.whereis(name) == supervisor
-    assert strategy(supervisor) == strategy
-    assert Process.alive?(strategy)
   end
 
   test "a strategy works where the application is not started, and the refusal says so" do
@@ -153,7 +91,7 @@ defmodule NativeGossipTest do
     # It is logged nevertheless.
     assert_receive {:line, :info, "joined " <> _}
     assert NativeGossip.topologies() == []
-    assert refusal(:lan) =~ "Start the application :native_gossip before Cluster.Supervisor."
+    assert refusal(:lan) =~ "Start the application :native_gossip"
   end
 
   test "a strategy ends with the registry that lost its entry, and is found again with the next one" do

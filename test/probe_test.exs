@@ -6,9 +6,8 @@ defmodule NativeGossip.ProbeTest do
 
   import NativeGossip.Test.StandIn
 
-  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside}
+  alias NativeGossip.Dev.{Await, Beam, Epmd}
   alias NativeGossip.Probe
-  alias NativeGossip.Probe.Cause
   alias NativeGossip.Test.{Listener, Probed}
 
   setup_all do
@@ -66,25 +65,6 @@ defmodule NativeGossip.ProbeTest do
       on_exit(fn -> System.cmd("kill", ["-CONT", pid], stderr_to_stdout: true) end)
       {_, 0} = System.cmd("kill", ["-STOP", pid])
       assert probe(epmd, connect: :failed).cause == :silent
-    end
-
-    test "logs the cause once, with what to do", %{epmd: epmd} do
-      config = [port: FreePort.udp(), multicast_if: "127.0.0.1", heartbeat_interval: 200]
-      topologies = [lan: [strategy: NativeGossip.Strategy, config: config]]
-
-      [a, _] =
-        for {name, cookie} <- [a: "one", b: "another"] do
-          beam = Beam.start_link(name: "#{name}@127.0.0.1", cookie: cookie, epmd_port: epmd)
-          :ok = Beam.call(beam, Inside, :start_cluster, [topologies])
-          beam
-        end
-
-      lines = fn -> for {:warning, line} <- Beam.logs(a), line =~ "no connection", do: line end
-
-      assert Await.until("the cause is logged", lines, &(&1 != [])) == [
-               ~s|[libcluster:lan] no connection to :"b@127.0.0.1" (cookie): the nodes have different cookies. | <>
-                 "Give both nodes the same cookie"
-             ]
     end
 
     test "keeps one atom of a hundred probes, and nothing else", %{epmd: epmd} do
@@ -179,7 +159,7 @@ defmodule NativeGossip.ProbeTest do
     assert probe(1, outside).cause == :reachable
     result = probe(1, [node: :"c@127.0.0.1"] ++ outside)
     assert result.cause == :epmd_module
-    assert Cause.sentence(result) =~ "Discovery, which replaces epmd on this node, doesn't know"
+    assert Probe.finding(result).seen =~ "Discovery, which replaces epmd here, doesn't know"
   end
 
   test "a name that leads to the loopback is suspected only if the node isn't there", %{
@@ -199,7 +179,7 @@ defmodule NativeGossip.ProbeTest do
     for node <- [:nonsense, :@, :b@, :"@h", :a@b@c, :"", nil, true] do
       result = probe(epmd, node: node)
       assert result.cause == :invalid_name
-      assert Cause.sentence(result) =~ "#{inspect(node)} isn't the name of a node"
+      assert Probe.finding(result).seen =~ "#{inspect(node)}: that isn't a node name"
     end
   end
 end

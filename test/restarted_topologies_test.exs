@@ -60,13 +60,13 @@ defmodule NativeGossip.RestartedTopologiesTest do
     error = assert_raise RuntimeError, &Upgrade.start_topologies/0
 
     assert error.message =~
-             "after an upgrade these topologies do not start again:\n:refused_later: "
+             "didn't restart after the upgrade:\n:refused_later: "
 
     assert error.message =~
              "topology :refused_later, option :port of NativeGossip.Strategy: expected"
 
     assert error.message =~
-             "Where an option is refused, correct it in config :libcluster, topologies: …"
+             "correct it and restart the node"
 
     # The exception's own words, without the arguments.
     assert error.message =~

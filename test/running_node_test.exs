@@ -2,12 +2,14 @@ defmodule NativeGossip.RunningNodeTest do
   @moduledoc "What happens to a node while a strategy runs in it: its code is replaced, and its name comes and goes."
   use ExUnit.Case, async: true
 
+  import NativeGossip.Test.Lan, only: [lines: 2]
+
   alias NativeGossip.{Native, Prober, Seeds, Strategy}
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
 
-  setup context do
+  setup do
     beam = Beam.start_link()
-    unless context[:unnamed], do: :ok = Beam.call(beam, Inside, :become, [:"n@127.0.0.1"])
+    :ok = Beam.call(beam, Inside, :become, [:"n@127.0.0.1"])
 
     config = [
       port: FreePort.udp(),
@@ -43,9 +45,15 @@ defmodule NativeGossip.RunningNodeTest do
     send_in(beam, seeds, :round)
     send_in(beam, strategy, {:gossip_peer, :stranger@nowhere})
     for pid <- [seeds, strategy], do: Beam.call(beam, :sys, :get_state, [pid])
-    for call <- [:failed, :probe], do: Beam.call(beam, Prober, call, [prober, :stranger@nowhere])
-    probed = fn -> Beam.call(beam, Prober, :causes, [prober]) end
-    Await.until("it is probed", probed, &(&1 == %{"stranger@nowhere" => :name_form}))
+    Beam.call(beam, Prober, :report, [prober, :stranger@nowhere, :unreachable])
+    Beam.call(beam, Prober, :probe, [prober, :stranger@nowhere, nil])
+    probed = fn -> Beam.call(beam, Prober, :results, [prober]) end
+
+    Await.until(
+      "it is probed",
+      probed,
+      &match?(%{"stranger@nowhere" => %{cause: :name_form}}, &1)
+    )
 
     sent = Beam.call(beam, Inside, :counters, [:lan]).sent
     counters = fn -> Beam.call(beam, Inside, :counters, [:lan]) end
@@ -55,25 +63,15 @@ defmodule NativeGossip.RunningNodeTest do
     assert for({:error, line} <- Beam.logs(beam), do: line) == []
   end
 
-  # What a reload would need, the NIF library does not have. So the module holds stubs alone, and
-  # there is no reason to load it again.
-  test "the module of the NIFs cannot be loaded again while it is loaded", %{beam: beam} do
-    {Native, binary, file} = :code.get_object_code(Native)
-
-    assert {:error, :on_load_failure} =
-             Beam.call(beam, :code, :load_binary, [Native, file, binary])
-
-    loads = fn {name, _arity} -> name == :load end
-    assert [_] = Enum.filter(Native.__info__(:functions), loads)
-  end
-
   test "after Node.stop it says at once and once that it is no longer alive, and that it is again",
        %{beam: beam} do
+    # Only a loop that has seen the name can miss it.
+    assert Beam.call(beam, NativeGossip, :status, [:lan]).faults == []
     assert lines(beam, :warning) == []
     :ok = Beam.call(beam, :net_kernel, :stop, [])
     said = Await.until("it is said", fn -> lines(beam, :warning) end, &(&1 != []))
     assert [line] = said
-    assert line =~ "no longer alive"
+    assert line =~ "[not_alive]"
 
     :ok = Beam.call(beam, Inside, :become, [:"n@127.0.0.1"])
     news = fn -> lines(beam, :info) end
@@ -85,23 +83,6 @@ defmodule NativeGossip.RunningNodeTest do
     )
 
     assert lines(beam, :warning) == [line]
-  end
-
-  @tag :unnamed
-  test "a VM without a name says nothing of it while it may yet get one", %{beam: beam} do
-    # Slices of the loop, each of which looks: they end for the lines about its memberships.
-    joined = fn -> lines(beam, :info) end
-    Await.until("the loop has been served", joined, &(&1 != []))
-    assert lines(beam, :warning) == []
-    :ok = Beam.call(beam, Inside, :become, [:"n@127.0.0.1"])
-    counters = fn -> Beam.call(beam, Inside, :counters, [:lan]) end
-    Await.until("it sends", counters, &(&1.sent > 0))
-    assert lines(beam, :warning) == []
-    refute Enum.any?(lines(beam, :info), &(&1 =~ "alive"))
-  end
-
-  defp lines(beam, level) do
-    for {^level, "[libcluster:lan] " <> line} <- Beam.logs(beam), do: line
   end
 
   defp parts(beam, strategy) do

@@ -2,14 +2,12 @@ defmodule NativeGossip.StartTest do
   @moduledoc "What a strategy warns of when it starts, and how it says that it leaves."
   use NativeGossip.Test.Judge
 
-  alias NativeGossip.Dev.{Await, FreePort, LogLines}
+  alias NativeGossip.Dev.{Await, FreePort}
   alias NativeGossip.Events
   alias NativeGossip.Test.{ReferencePeer, Topology}
 
   test "a cookie made by Erlang is warned of once at the start, unless strangers are not heard",
        %{port: port} do
-    :ok = LogLines.attach(self(), prefix: "[libcluster:lan] ")
-    on_exit(&LogLines.detach/0)
     cookie = :erlang.get_cookie()
     on_exit(fn -> :erlang.set_cookie(cookie) end)
     long = String.duplicate("long", 8)
@@ -25,23 +23,21 @@ defmodule NativeGossip.StartTest do
       start(port, Keyword.put_new(options, :secret, nil))
       line = Events.sentence(:cookie_weak, %{})
       if told?, do: assert_received({:line, :warning, ^line})
+      assert to_string(NativeGossip.status(:lan)) =~ line == told?
       refute_received {:line, :warning, _}
       stop()
     end
   end
 
   test "the weak secret of an option is warned of at the start, without the secret", %{port: port} do
-    :ok = LogLines.attach(self(), prefix: "[libcluster:lan] ")
-    on_exit(&LogLines.detach/0)
     start(port, secret: ["somepassword", "hunter2"], authentication: :required)
     line = Events.sentence(:option_warning, %{warning: :secret_short})
     assert_receive {:line, :warning, ^line}
+    assert to_string(NativeGossip.status(:lan)) =~ line
     refute_received {:line, :warning, _}
   end
 
   test "a node that is drained sends its burst and no more, and connects to nobody", %{port: port} do
-    :ok = LogLines.attach(self(), prefix: "[libcluster:lan] ")
-    on_exit(&LogLines.detach/0)
     {:ok, peer} = ReferencePeer.start_link(port: port)
     witness = witness()
 

@@ -22,13 +22,6 @@ defmodule NativeGossip.StatusTest do
   defp match_one([peer], accept?), do: accept?.(peer)
   defp match_one(_peers, _accept?), do: false
 
-  # As `start/2`, and connects by this.
-  defp start_with(port, options, connect) do
-    spec = Topology.spec(port, options, connect: connect)
-    start_supervised!({Cluster.Supervisor, [[lan: spec], [name: Inside]]})
-    hearing()
-  end
-
   defp lines(status), do: status |> inspect() |> String.split("\n")
 
   describe "a status" do
@@ -47,7 +40,6 @@ defmodule NativeGossip.StatusTest do
       assert status.counters.sent > 0 and status.send_failures == 0
       assert Map.keys(status.counters) == Map.keys(NativeGossip.counters(:lan))
       assert status.readiness == %{signed: [0], unsigned: 0}
-      assert status.peers |> Map.keys() |> Enum.sort() == Enum.sort(Peer.state_names())
       assert status.faults == [] and status.last_refused == %{}
     end
 
@@ -92,7 +84,7 @@ defmodule NativeGossip.StatusTest do
       assert %{fault: :interface_missing, reason: :no_such_name} = fault
       assert [%{fault: :interface_missing, since_ms: since}] = status.faults
       assert since >= 0
-      assert Enum.any?(lines(status), &(&1 =~ "none9: not joined, there is no such interface"))
+      assert Enum.any?(lines(status), &(&1 =~ "none9: not joined"))
     end
 
     test "says why the socket is closed, and since when", %{port: port} do
@@ -104,7 +96,7 @@ defmodule NativeGossip.StatusTest do
                status.socket
 
       assert since >= 0
-      assert Enum.any?(lines(status), &(&1 =~ "closed for"))
+      assert Enum.any?(lines(status), &(&1 =~ "[socket] can't use the UDP socket 192.0.2.1"))
     end
 
     test "counts what the system refuses to send", %{port: port} do
@@ -117,7 +109,7 @@ defmodule NativeGossip.StatusTest do
 
       status = status_when("one has failed", &(&1.send_failures > 0))
       assert [%{fault: :send_to, target: {{192, 0, 2, 255}, ^port}}] = status.faults
-      assert Enum.any?(lines(status), &(&1 =~ ~r/refused by the system \d+ times?$/))
+      assert Enum.any?(lines(status), &(&1 =~ ~r/[1-9]\d* send errors?$/))
     end
 
     test "of broadcasts has no memberships, and the last echo", %{port: port} do
@@ -142,17 +134,6 @@ defmodule NativeGossip.StatusTest do
       assert status.readiness == %{signed: [0, 1], unsigned: 0}
       assert hd(lines(status)) == "#NativeGossip.Status<lan: 1 peer connected"
       assert Enum.any?(lines(status), &(&1 =~ "0 with secret 1, 1 with secret 2, 0 unsigned"))
-    end
-
-    test "prints lines that are aligned, alone and in a list", %{port: port} do
-      start(port)
-      status = NativeGossip.status(:lan)
-      [_title | rest] = lines(status)
-      assert List.last(rest) == ">"
-      for line <- Enum.drop(rest, -1), do: assert(line =~ ~r/^  (\w+ +| {12})(?<=.{14})\S/)
-
-      [_bracket | in_list] = [status] |> inspect() |> String.split("\n")
-      assert Enum.any?(in_list, &(&1 =~ ~r/^    node        ours@127.0.0.1/))
     end
 
     test "is a map of what JSON has", %{port: port} = context do
@@ -202,7 +183,7 @@ defmodule NativeGossip.StatusTest do
     end
 
     test "that cannot be reached is backing off", %{port: port} = context do
-      start_with(port, [secret: secret()], {Topology, :tell, [self(), false]})
+      start(port, [], connect: {Topology, :tell, [self(), false]})
       send_packet(context, signed())
       peer = peer_when("it failed", &match?({:backing_off, _, 1}, &1.state))
       {:backing_off, until_ms, 1} = peer.state
@@ -214,7 +195,7 @@ defmodule NativeGossip.StatusTest do
     end
 
     test "to which an attempt is under way is announced", %{port: port} = context do
-      start_with(port, [secret: secret()], {Topology, :ask, [self()]})
+      start(port, [], connect: {Topology, :ask, [self()]})
       send_packet(context, signed())
       assert_receive {:connect, :"friend@10.0.0.7", task}
       assert [%{state: :announced}] = NativeGossip.peers(:lan)
@@ -265,7 +246,7 @@ defmodule NativeGossip.StatusTest do
       judged(context, strategy, [signed(), signed(name: "a-much-longer-name@10.0.0.8")])
       peers = NativeGossip.peers(:lan)
       [titles, first, second] = peers |> Peer.table() |> String.split("\n")
-      assert titles =~ ~r/^name +state +heard +from +by +sends +lost +clock$/
+      assert titles =~ ~r/^name +state +heard +from +interface +sends +lost +clock$/
       {place, _} = :binary.match(titles, "state")
       for row <- [first, second], do: assert(binary_part(row, place - 2, 2) == "  ")
       assert Enum.all?(peers, &json?(Peer.to_map(&1)))

@@ -15,7 +15,7 @@ defmodule NativeGossip.SurfaceTest do
 
   alias NativeGossip.{ClusterMap, Doctor, Json, Options, Peer, Status, Telemetry}
   alias NativeGossip.Dev.{Await, FreePort}
-  alias NativeGossip.Test.{Answers, Doctored, Topology}
+  alias NativeGossip.Test.{Answers, Topology}
 
   @moduletag :capture_log
 
@@ -48,10 +48,16 @@ defmodule NativeGossip.SurfaceTest do
 
   defp lines(lines), do: Enum.map_join(lines, "\n", &("    " <> &1))
 
-  # The modules of these lines; for functions, also those that the documentation shows first.
+  # The modules of these lines; for functions, also those that the documentation shows.
   defp modules("fun") do
-    interface = Mix.Project.config()[:docs].()[:groups_for_modules][:Interface]
-    Enum.uniq(listed_modules("fun") ++ interface)
+    filter = Mix.Project.config()[:docs].()[:filter_modules]
+
+    shown =
+      for module <- Application.spec(:native_gossip, :modules),
+          "#{module}" =~ filter and is_map(elem(Code.fetch_docs(module), 4)),
+          do: module
+
+    Enum.uniq(listed_modules("fun") ++ shown)
   end
 
   defp modules(kind), do: listed_modules(kind)
@@ -103,8 +109,7 @@ defmodule NativeGossip.SurfaceTest do
   end
 
   defp json do
-    finding = Doctor.Finding.new(:alone, "no heartbeat")
-    report = %Doctor.Report{facts: Doctored.healthy(), findings: [finding]}
+    report = Doctor.run(topology: :lan, seconds: 1)
     # Only one of them hears the other, which is a finding.
     map = Answers.map([Answers.answer("a@h", [Answers.peer("b@h")]), Answers.answer("b@h", [])])
 

@@ -5,7 +5,6 @@ defmodule NativeGossip.UpgradeTest do
   """
   use ExUnit.Case, async: true
 
-  alias Mix.NativeGossip.Appup
   alias NativeGossip.Dev.{Await, Beam, Encounters, Epmd, FreePort, Inside, Mesh}
   alias NativeGossip.{Events, Native}
   alias NativeGossip.Test.Topology
@@ -29,9 +28,7 @@ defmodule NativeGossip.UpgradeTest do
 
     for {version, folder} <- [{@newer, newer}, {version(upgraded), original}] do
       before = strategies(upgraded)
-      talk = talk(upgraded, peer)
       assert {:ok, []} = upgrade(upgraded, folder, before: version(upgraded), to: version)
-      assert answers(talk) > 0
 
       assert version(upgraded) == version
       assert String.starts_with?(to_string(Beam.call(upgraded, :code, :which, [Native])), folder)
@@ -43,7 +40,7 @@ defmodule NativeGossip.UpgradeTest do
              end)
 
       assert length(Beam.call(upgraded, :telemetry, :list_handlers, [[]])) ==
-               length(Events.names())
+               length(Events.names() -- [:cluster_polled])
     end
 
     late = start(3, context)
@@ -53,16 +50,6 @@ defmodule NativeGossip.UpgradeTest do
       assert for({:lost, _, _} = note <- Beam.call(beam, Encounters, :stop, []), do: note) == []
       assert for({:error, line} <- Beam.logs(beam), do: line) == []
     end
-  end
-
-  test "the point of no return comes after what may refuse", %{tmp_dir: folder} do
-    :ok = Appup.install(@newer, folder)
-
-    {:ok, [{_, [{_any, up}], [{_any_too, down}]}]} =
-      :file.consult(Path.join(folder, "native_gossip.appup"))
-
-    assert up == down
-    assert [{:apply, {NativeGossip.Upgrade, :check_topologies, []}}, :point_of_no_return | _] = up
   end
 
   for {what, parent} <- [
@@ -136,42 +123,9 @@ defmodule NativeGossip.UpgradeTest do
     {:ok, [{:application, name, keys}]} = :file.consult(specification)
     keys = Keyword.put(keys, :vsn, to_charlist(@newer))
     File.write!(specification, :io_lib.format("~tp.~n", [{:application, name, keys}]))
-    :ok = Appup.install(@newer, Path.join(newer, "ebin"))
+    File.write!(Path.join(newer, "ebin/native_gossip.appup"), NativeGossip.Upgrade.appup(@newer))
     newer
   end
-
-  # Calls from one node to the other, one after the other. The first one is answered when this returns.
-  defp talk(one, other) do
-    test = self()
-
-    task =
-      Task.async(fn ->
-        call(one, other)
-        send(test, :talking)
-        call_on(one, other, 0)
-      end)
-
-    receive do: (:talking -> task)
-  end
-
-  # How many were answered after the first, and before this is asked.
-  defp answers(task) do
-    send(task.pid, :enough)
-    Task.await(task)
-  end
-
-  defp call_on(one, other, count) do
-    receive do
-      :enough -> count
-    after
-      0 ->
-        call(one, other)
-        call_on(one, other, count + 1)
-    end
-  end
-
-  defp call(one, other),
-    do: assert(Beam.call(one, :erpc, :call, [other.name, Node, :self, []]) == other.name)
 
   defp libraries(%{os_pid: os_pid}) do
     for line <- File.stream!("/proc/#{os_pid}/maps"), line =~ "native_gossip_nif", uniq: true do

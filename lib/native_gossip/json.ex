@@ -1,53 +1,53 @@
 defmodule NativeGossip.Json do
-  @moduledoc """
-  Writes JSON: Elixir has an encoder of its own only since 1.18, and a dependency for two reports is too much.
-  """
+  @moduledoc false
+  # Elixir only has a JSON encoder since 1.18, and two reports don't justify a dependency.
 
-  alias NativeGossip.Plain
-
-  @typedoc "What can be encoded: also within lists, tuples and maps nothing else can."
-  @type encodable :: atom | binary | number | maybe_improper_list | tuple | map
+  alias NativeGossip.Words
 
   @doc """
-  Encodes maps, lists, strings, numbers, atoms, and addresses with or without a port. The keys of a map are sorted.
+  Encodes a term, with sorted keys.
 
       iex> NativeGossip.Json.encode(%{a: [1, nil, true, :b], c: {{10, 0, 0, 5}, 4000}})
       ~S({"a":[1,null,true,"b"],"c":"10.0.0.5:4000"})
-
-  What is not UTF-8 is written as `inspect/1` shows it, and other tuples are lists.
   """
-  @spec encode(encodable) :: String.t()
-  def encode(term), do: term |> Plain.term() |> value() |> IO.iodata_to_binary()
+  @spec encode(term) :: String.t()
+  def encode(term), do: term |> plain() |> value() |> IO.iodata_to_binary()
+
+  @doc "Prepares a term for any encoder: structs become maps, addresses strings, and other tuples lists."
+  @spec plain(term) :: term
+  def plain(%_{} = struct), do: struct |> Map.from_struct() |> plain()
+  def plain(%{} = map), do: Map.new(map, fn {key, value} -> {key, plain(value)} end)
+  def plain(list) when is_list(list), do: Enum.map(list, &plain/1)
+  def plain({selector, interface}) when selector in [:name, :address], do: plain(interface)
+  def plain({ip, port}) when is_tuple(ip) and is_integer(port), do: Words.address({ip, port})
+
+  def plain(tuple) when is_tuple(tuple) do
+    if :inet.is_ip_address(tuple), do: Words.address(tuple), else: plain(Tuple.to_list(tuple))
+  end
+
+  def plain(other), do: other
 
   defp value(nil), do: "null"
-  defp value(boolean) when is_boolean(boolean), do: Atom.to_string(boolean)
-  defp value(atom) when is_atom(atom), do: atom |> Atom.to_string() |> string()
-  defp value(number) when is_number(number), do: to_string(number)
-  defp value(text) when is_binary(text), do: string(text)
-  defp value(list) when is_list(list), do: [?[, list |> Enum.map(&value/1) |> commas(), ?]]
+  defp value(simple) when is_boolean(simple) or is_number(simple), do: to_string(simple)
+  defp value(atom) when is_atom(atom), do: value(Atom.to_string(atom))
+  defp value(list) when is_list(list), do: [?[, Enum.map_intersperse(list, ?,, &value/1), ?]]
 
   defp value(%{} = map) do
-    pairs = for {key, value} <- Enum.sort(map), do: [string("#{key}"), ?:, value(value)]
-    [?{, commas(pairs), ?}]
+    pairs = for {key, value} <- Enum.sort(map), do: [value("#{key}"), ?:, value(value)]
+    [?{, Enum.intersperse(pairs, ?,), ?}]
   end
 
-  defp commas(values), do: Enum.intersperse(values, ?,)
-
-  # Most are words: a report may have megabytes of them.
-  defp string(text) do
-    cond do
-      Plain.word?(text) -> [?", text, ?"]
-      String.valid?(text) -> [?", for(<<character::utf8 <- text>>, do: escaped(character)), ?"]
-      true -> text |> inspect() |> string()
-    end
+  defp value(text) when is_binary(text) do
+    if String.valid?(text),
+      do: [?", for(<<character::utf8 <- text>>, into: "", do: escape(character)), ?"],
+      else: value(inspect(text))
   end
 
-  defp escaped(?"), do: ~S(\")
-  defp escaped(?\\), do: ~S(\\)
+  defp escape(character) when character in [?", ?\\], do: <<?\\, character>>
 
-  # Controls, and the two ends of a line that JavaScript knows and JSON does not.
-  defp escaped(character) when character < 32 or character in [127, 0x2028, 0x2029],
-    do: ["\\u", character |> Integer.to_string(16) |> String.pad_leading(4, "0")]
+  # JavaScript takes the last two for line breaks.
+  defp escape(character) when character < 32 or character in [127, 0x2028, 0x2029],
+    do: "\\u" <> Base.encode16(<<character::16>>)
 
-  defp escaped(character), do: <<character::utf8>>
+  defp escape(character), do: <<character::utf8>>
 end

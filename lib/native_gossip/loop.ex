@@ -1,64 +1,44 @@
 defmodule NativeGossip.Loop do
-  @moduledoc """
-  The process that serves the loop in Rust, on a dirty IO scheduler. Between two slices it emits events and answers
-  questions.
+  @moduledoc false
+  # The process that serves the Rust loop on a dirty IO scheduler. Between two slices it emits events and answers
+  # questions. It must not trap exits: a process that does won't notice them inside a NIF.
 
-  It must not trap exits: a process that traps them doesn't notice them inside a NIF.
-  """
   use GenServer
 
-  alias NativeGossip.{Cookie, Events, Native, NodeWatch, Options, Prober, Topologies}
-  alias NativeGossip.Events.Fault
+  alias NativeGossip.{Events, Finding, Native, NodeWatch, Options, Prober, Topologies}
 
   # In ms. System messages, code purging and garbage collection wait for the end of a slice. Longer ones save little CPU.
   @slice 2_000
 
-  # The BEAM doesn't notify processes when the node gets a name, so that the loop has to look.
+  # The BEAM doesn't notify processes when the node gets a name, so the loop polls.
   @unnamed_slice 1_000
 
   # Files and code loading need dirty IO schedulers, too. So loops use at most half of them, and if there are more loops,
   # each serves for this time (in ms) when its turn comes.
   @turn 50
 
-  @typedoc "What the events of a topology need: its name, how it sends heartbeats, and which ones it accepts."
   @type about :: %{
           topology: atom,
           heartbeat_form: Options.heartbeat_form(),
           authentication: :compatible | :required,
-          prober: pid | nil
+          prober: pid | nil,
+          warnings: [Events.t()]
         }
 
-  @doc """
-  Opens a loop like `NativeGossip.Native.open/2`.
-
-  Raises `RuntimeError` if the system refuses it, with `failed` (what can't be done without the loop), the reason and what
-  to do. No stack trace contains the options.
-  """
-  @spec open(Options.t(), refresh_interval :: pos_integer | nil, failed :: String.t()) ::
-          Native.t()
-  def open(options, refresh_interval, failed),
-    do: worded(failed, fn -> Native.open(options, refresh_interval) end)
-
-  @doc """
-  Serves a loop for a slice like `NativeGossip.Native.serve/4`.
-
-  Raises `RuntimeError` if the system can't wait for packets.
-  """
-  @spec work(Native.t(), node | :dynamic, debug :: boolean, slice :: non_neg_integer) ::
-          {:serving | :stopped, [Events.t()]}
-  def work(loop, node, debug, slice),
-    do: worded("the loop ends", fn -> Native.serve(loop, node, debug, slice) end)
-
-  defp worded(failed, call) do
-    call.()
+  @doc "Like `Native.open/2`, but raises a readable error that starts with `failed`, and keeps the secret out of it."
+  @spec open(Options.t(), refresh_ms :: pos_integer | nil, failed :: String.t()) :: Native.t()
+  def open(options, refresh_ms, failed) do
+    Native.open(options, refresh_ms)
   rescue
-    error -> reraise worded_error(error, failed), without_arguments(__STACKTRACE__)
+    error -> reraise readable(error, failed), without_arguments(__STACKTRACE__)
   end
 
-  defp worded_error(%ErlangError{original: {code, text}}, failed) when is_binary(text),
-    do: RuntimeError.exception("#{failed}: #{Fault.error(%{code: code, text: text})}")
+  defp readable(%ErlangError{original: {errno, text}}, failed) when is_binary(text) do
+    hint = Finding.Table.hint(:socket, elem(:os.type(), 1), errno)
+    RuntimeError.exception(Enum.join(["#{failed}: #{text}" | List.wrap(hint)], ". "))
+  end
 
-  defp worded_error(error, _failed), do: error
+  defp readable(error, _failed), do: error
 
   @doc "Replaces the arguments in a stack trace by their number: logs print them, and the secret may be among them."
   @spec without_arguments(Exception.stacktrace()) :: Exception.stacktrace()
@@ -86,22 +66,34 @@ defmodule NativeGossip.Loop do
   @spec begin(pid) :: :ok
   def begin(process), do: GenServer.cast(process, :begin)
 
-  @doc """
-  Asks the process for `NativeGossip.Native.status/1` or `NativeGossip.Native.peers/1`, without waiting for the end of a
-  slice. After an error, no answer arrives later.
-  """
-  @spec ask(pid, Native.t(), :status | :peers, timeout) ::
-          {:ok, map | [map]} | {:error, :stopped | :no_answer}
-  def ask(process, loop, question, timeout) do
-    request = :gen_server.send_request(process, question)
+  @doc "Replaces the addresses of the seeds, and the warnings about them."
+  @spec set_seeds(pid, Native.t(), [{:inet.ip_address(), :inet.port_number()}], [Events.t()]) ::
+          :ok
+  def set_seeds(process, loop, targets, warnings) do
+    :ok = Native.set_seeds(loop, targets)
+    GenServer.cast(process, {:seeds, warnings})
+  end
+
+  @doc "Interrupts the slice and returns `facts/2`. After an error, no answer arrives later."
+  @spec snapshot(pid, Native.t(), timeout) ::
+          {:ok, map} | {:error, :own_loop | :stopped | :timeout}
+  def snapshot(process, _loop, _timeout) when process == self(), do: {:error, :own_loop}
+
+  def snapshot(process, loop, timeout) do
+    request = :gen_server.send_request(process, :snapshot)
     :ok = Native.interrupt(loop)
 
     case :gen_server.receive_response(request, timeout) do
       {:reply, answer} -> {:ok, answer}
       {:error, _reason} -> {:error, :stopped}
-      :timeout -> {:error, :no_answer}
+      :timeout -> {:error, :timeout}
     end
   end
+
+  @doc "What a status is made from. Only the process that serves the loop may call this."
+  @spec facts(Native.t(), [Events.t()]) :: %{status: map, peers: [map], warnings: [Events.t()]}
+  def facts(loop, warnings),
+    do: %{status: Native.status(loop), peers: Native.peers(loop), warnings: warnings}
 
   @doc """
   Whether the loops of this BEAM take turns, as they may use only half of its dirty IO schedulers.
@@ -132,18 +124,24 @@ defmodule NativeGossip.Loop do
   end
 
   @impl GenServer
-  def init({loop, about}), do: {:ok, %{loop: loop, about: about, watch: NodeWatch.new(now())}}
+  def init({loop, about}),
+    do: {:ok, %{loop: loop, about: about, watch: {:unnamed_since, now()}, seed_warnings: []}}
 
   # A timeout of 0 means: once there are no more messages.
   @impl GenServer
   def handle_cast(:begin, state), do: {:noreply, state, 0}
 
-  @impl GenServer
-  def handle_call(:status, _from, state), do: reply(Native.status(state.loop), state)
-  def handle_call(:peers, _from, state), do: reply(Native.peers(state.loop), state)
+  def handle_cast({:seeds, warnings}, state),
+    do: {:noreply, %{state | seed_warnings: warnings}, 0}
 
-  # Heartbeats don't wait for more than one question.
-  defp reply(answer, state), do: {:reply, answer, state, {:continue, :answered}}
+  @impl GenServer
+  def handle_call(:snapshot, _from, %{about: about} = state) do
+    state = %{state | watch: watch(state.watch, about)}
+    of_node = NodeWatch.warnings(state.watch, about.authentication)
+    facts = facts(state.loop, of_node ++ about.warnings ++ state.seed_warnings)
+    # Serves before the next question, so that heartbeats don't wait for many.
+    {:reply, facts, state, {:continue, :answered}}
+  end
 
   @impl GenServer
   def handle_continue(:answered, state) do
@@ -164,7 +162,7 @@ defmodule NativeGossip.Loop do
         {:wait, pause} -> {:noreply, state, pause}
       end
     else
-      serve(state, if(NodeWatch.named?(state.watch), do: @slice, else: @unnamed_slice))
+      serve(state, if(state.watch == :named, do: @slice, else: @unnamed_slice))
     end
   end
 
@@ -173,8 +171,8 @@ defmodule NativeGossip.Loop do
 
   defp serve(%{loop: loop, about: about} = state, slice) do
     state = %{state | watch: watch(state.watch, about)}
-    {status, events} = work(loop, name(), debug(), slice)
-    Enum.each(events, &emit(&1, about))
+    {status, events} = Native.serve(loop, name(), debug(), slice)
+    Enum.each(events, &emit(&1, state))
 
     case status do
       :serving -> {:noreply, state, 0}
@@ -188,29 +186,30 @@ defmodule NativeGossip.Loop do
     if dynamic? and node() == :nonode@nohost, do: :dynamic, else: node()
   end
 
-  defp watch(watch, %{topology: topology} = about) do
-    had_name? = NodeWatch.named?(watch)
-    {news, watch} = NodeWatch.observe(watch, Node.alive?(), now())
+  defp watch(before, %{topology: topology} = about) do
+    {news, watch} = NodeWatch.observe(before, Node.alive?(), now())
     if news, do: Events.emit(topology, {news, %{node: node()}})
+
     # The node gets its final cookie together with its name.
-    named_now? = not had_name? and NodeWatch.named?(watch)
-    warnings = if named_now?, do: Cookie.warnings(about.authentication), else: []
-    Enum.each(warnings, &Events.emit(topology, &1))
+    if watch == :named and before != :named,
+      do: Enum.each(NodeWatch.warnings(watch, about.authentication), &Events.emit(topology, &1))
+
     watch
   end
 
   # The name became an atom when the node was announced.
-  defp emit({:probe_due, %{node: name}}, %{prober: prober}) do
-    if prober, do: Prober.probe(prober, String.to_existing_atom(name))
+  defp emit({:probe_due, %{node: name}}, state) do
+    heard_from = Enum.find_value(Native.peers(state.loop), &(&1.name == name && &1.address))
+    Prober.probe(state.about.prober, String.to_existing_atom(name), heard_from)
   end
 
   # Rust doesn't know the form in the words of the options.
-  defp emit({:group_joined, fields}, about) do
+  defp emit({:group_joined, fields}, %{about: about}) do
     event = {:group_joined, Map.put(fields, :heartbeat_form, about.heartbeat_form)}
     Events.emit(about.topology, event)
   end
 
-  defp emit(event, about), do: Events.emit(about.topology, event)
+  defp emit(event, state), do: Events.emit(state.about.topology, event)
 
   defp now, do: System.monotonic_time(:millisecond)
 

@@ -1,11 +1,7 @@
 defmodule NativeGossip.Native do
-  @moduledoc """
-  The functions that are written in Rust. `NativeGossip.Loop` serves a loop; all other processes call only functions that
-  never wait.
-
-  This module can't be reloaded while it is loaded: `recompile/0` in IEx leaves it undefined until
-  `:code.purge(NativeGossip.Native)`. So it contains only these stubs.
-  """
+  @moduledoc false
+  # The NIFs. `NativeGossip.Loop` serves a loop; other processes only call functions that never wait.
+  # A module with NIFs can't be reloaded while it is loaded, so this one contains only stubs.
 
   # The compiler would load it before cargo has built the library.
   @compile {:autoload, false}
@@ -106,17 +102,8 @@ defmodule NativeGossip.Native do
   @spec log_pause(lines :: non_neg_integer) :: non_neg_integer
   def log_pause(_lines), do: :erlang.nif_error(:not_loaded)
 
-  @doc """
-  All names in events from Rust, for a test that `NativeGossip.Events` has a sentence for each.
-  """
-  @spec names() :: %{
-          events: [atom],
-          faults: [atom],
-          refusals: [atom],
-          socket_steps: [atom],
-          scan_steps: [atom],
-          missing_reasons: [atom]
-        }
+  @doc "The names that events from Rust use, for a test that each has a sentence."
+  @spec names() :: %{events: [atom], faults: [atom], refusals: [atom]}
   def names, do: :erlang.nif_error(:not_loaded)
 
   @doc false

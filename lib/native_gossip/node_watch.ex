@@ -1,36 +1,36 @@
 defmodule NativeGossip.NodeWatch do
-  @moduledoc """
-  When to say that this node has no name.
+  @moduledoc false
+  # Decides when to warn about this node's name and cookie.
 
-  Under `mix run` and `iex -S mix` a node has none, and may be given one by the application that is starting:
-  for the first seconds nothing is said. A name that was there and is gone is said at once.
-  """
+  alias NativeGossip.Events
 
-  # In ms. Long enough for an application that calls Node.start/2 at its start.
-  @patience 5_000
+  # Long enough for an application that calls Node.start/2 while it starts.
+  @grace_ms 5_000
 
-  @opaque t :: {:unnamed_since, integer} | :reported | :named
+  @type t :: {:unnamed_since, ms :: integer} | :unnamed | :named
 
-  @type news :: :node_unnamed | :node_stopped | :node_named
-
-  @doc "Begins to watch, at a monotonic time in ms."
-  @spec new(now :: integer) :: t
-  def new(now), do: {:unnamed_since, now}
-
-  @doc """
-  Looks whether the node is alive, and returns what is to be said, each change once.
-  """
-  @spec observe(t, alive? :: boolean, now :: integer) :: {news | nil, t}
+  @doc "Takes note of whether the node is alive. Returns the event to emit, once for each change."
+  @spec observe(t, alive? :: boolean, now_ms :: integer) :: {Events.name() | nil, t}
   def observe({:unnamed_since, _}, true, _now), do: {nil, :named}
 
-  def observe({:unnamed_since, since}, false, now) when now - since >= @patience,
-    do: {:node_unnamed, :reported}
+  def observe({:unnamed_since, since}, false, now) when now - since >= @grace_ms,
+    do: {:node_unnamed, :unnamed}
 
-  def observe(:reported, true, _now), do: {:node_named, :named}
-  def observe(:named, false, _now), do: {:node_stopped, :reported}
+  def observe(:unnamed, true, _now), do: {:node_named, :named}
+  def observe(:named, false, _now), do: {:node_stopped, :unnamed}
   def observe(watch, _alive?, _now), do: {nil, watch}
 
-  @doc "Whether the node had a name when it was observed last."
-  @spec named?(t) :: boolean
-  def named?(watch), do: watch == :named
+  @doc """
+  The warnings that currently apply.
+
+  A cookie that Erlang generates has twenty letters, which all follow from a 36-bit number (auth.erl). A node that
+  connects sends a digest of its cookie, so anyone who can forge a heartbeat can search for it offline.
+  """
+  @spec warnings(t, :compatible | :required) :: [Events.t()]
+  def warnings(:named, :required), do: []
+
+  def warnings(:named, :compatible),
+    do: if("#{Node.get_cookie()}" =~ ~r/\A[A-Z]{20}\z/, do: [{:cookie_weak, %{}}], else: [])
+
+  def warnings(_unnamed, _authentication), do: [{:node_unnamed, %{node: node()}}]
 end

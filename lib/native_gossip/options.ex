@@ -1,5 +1,6 @@
 defmodule NativeGossip.Options do
-  alias NativeGossip.Options.{Address, Rules, Type}
+  alias NativeGossip.Address
+  alias NativeGossip.Options.{Rules, Type}
 
   # Each heartbeat is sent to every seed: with 256 that is 100 packets a second from one node, and a whole cluster is
   # meant to send 200.

@@ -1,43 +1,28 @@
 defmodule NativeGossip.Status do
   @moduledoc """
-  A topology at one moment, as `NativeGossip.status/1` returns it.
+  The state of a topology, as returned by `NativeGossip.status/1`. IEx and `IO.puts/1` print it as text.
 
-  | field | what it is |
+  | field | meaning |
   |---|---|
-  | `topology` | its name in the configuration of libcluster |
-  | `node` | the name of this node; nil while it is not alive, when it sends nothing |
-  | `draining` | whether `NativeGossip.drain/1` was called: it sends nothing more, and connects to nobody |
-  | `incarnation` | a number by which others know this life of the node; nil where it does not sign |
-  | `heartbeat_form` | how it sends: `:sealed` (and signed), `:signed` or `:plain` |
-  | `interval_ms` | the longest gap that it lets pass between two heartbeats, as things are, in ms; the mean is half of it |
-  | `socket` | see below |
-  | `memberships` | the interfaces, see below; `[]` with option `broadcast_only` |
-  | `echo_ms` | how long ago a heartbeat of its own came back, in ms; nil where none did |
-  | `counters` | as `NativeGossip.counters/1` has them: packets and heartbeats since the strategy started |
-  | `last_refused` | of each cause of a refusal that there was, the last packet: its `source` as `{address, port}`, the name of the `interface` that it came by or nil, and how long ago in `ms` |
-  | `send_failures` | how often the system refused to send a heartbeat: by one interface, to the broadcast address, or to one seed. `counters.sent` counts a heartbeat once, however many ways it goes |
-  | `overloaded` | whether more arrives than option `receive_limit` lets it look at |
-  | `readiness` | as `NativeGossip.readiness/1` has it: what has to be known before `authentication: :required` |
-  | `peers` | how many peers are in each state of `NativeGossip.Peer` |
-  | `faults` | what does not work: each as the event `[:native_gossip, :fault, :raised]` has it (`NativeGossip.Telemetry`), with `since_ms`, how long that has been so |
-
-  `socket` is a map: its `address` and the `target` of heartbeats, each as `{address, port}`; whether the target is a
-  `broadcast` address, else it is a group; whether the system hands it what is sent to the groups that it joined
-  (`hears_groups`; where option `if_addr` is set, on Windows alone); whether it is `open`; and the `fault` that keeps it
-  from that, nil before the first attempt. It is tried again every 4 s at the latest.
-
-  Each of the `memberships` is a map: the `name`, the `index` and the `address` of the interface (nil where it is not
-  there, and this is not known), whether the group is `joined` there, how long ago a heartbeat of this node (`echo_ms`)
-  and one of another host (`heard_ms`) came by it, in ms or nil, and the `faults` that it has, which say why it is
-  not joined or not heard.
-
-  A fault has the cause of this moment, which the log may not have told yet.
-
-  `inspect/2`, and so IEx, and `to_string/1` print it for people. `to_map/1` makes a map for JSON of it.
+  | `findings` | the problems that are open now, causes first, at most 32 per code. See `NativeGossip.Finding` |
+  | `topology`, `node` | the names of the topology and of this node (nil if it has none) |
+  | `peers` | the number of peers in each state of `NativeGossip.Peer` |
+  | `draining` | whether `NativeGossip.drain/1` was called |
+  | `heartbeat_form` | `:sealed` (encrypted and signed), `:signed` or `:plain` |
+  | `incarnation` | the random number that identifies this run in signed heartbeats, or nil |
+  | `interval_ms` | the longest gap between two heartbeats. It grows in very large clusters |
+  | `socket`, `memberships` | see the types below. There are no memberships with `broadcast_only` |
+  | `echo_ms` | time since one of this node's own heartbeats came back, or nil |
+  | `counters`, `readiness` | see `NativeGossip.counters/1` and `NativeGossip.readiness/1` |
+  | `last_refused` | for each cause, where the last refused packet came from and how many `ms` ago |
+  | `send_failures` | how often the OS refused to send a packet |
+  | `overloaded` | whether more packets arrive than `receive_limit` allows |
+  | `faults` | the raw data behind findings about the socket, interfaces and seeds |
   """
 
-  alias NativeGossip.{Events, Options, Peer, Plain}
-  alias NativeGossip.Status.Text
+  import NativeGossip.Words
+
+  alias NativeGossip.{Diagnosis, Finding, Json, Options, Peer, Probe}
 
   @fields [
     :topology,
@@ -58,7 +43,7 @@ defmodule NativeGossip.Status do
     :faults
   ]
   @enforce_keys @fields
-  defstruct @fields
+  defstruct @fields ++ [findings: []]
 
   @typedoc "A number of milliseconds."
   @type ms :: non_neg_integer
@@ -66,15 +51,20 @@ defmodule NativeGossip.Status do
   @typedoc "An address with its port."
   @type socket_address :: {:inet.ip_address(), :inet.port_number()}
 
+  @typedoc "The fields of the event `[:native_gossip, :fault, :raised]`. `since_ms` says how long it has lasted."
+  @type fault :: %{:fault => atom, optional(atom) => term}
+
+  @typedoc "Where the socket is bound and where it sends. It doesn't hear groups if `if_addr` is set, except on Windows."
   @type socket :: %{
           address: socket_address,
           target: socket_address,
           broadcast: boolean,
           hears_groups: boolean,
           open: boolean,
-          fault: Events.Fault.t() | nil
+          fault: fault | nil
         }
 
+  @typedoc "An interface, with the time since this node (`echo_ms`) and another host (`heard_ms`) were heard on it."
   @type membership :: %{
           name: String.t() | nil,
           index: non_neg_integer | nil,
@@ -82,12 +72,13 @@ defmodule NativeGossip.Status do
           joined: boolean,
           echo_ms: ms | nil,
           heard_ms: ms | nil,
-          faults: [Events.Fault.t()]
+          faults: [fault]
         }
 
   @type last_refused :: %{source: socket_address, interface: String.t() | nil, ms: ms}
 
   @type t :: %__MODULE__{
+          findings: [Finding.t()],
           topology: term,
           node: node | nil,
           draining: boolean,
@@ -103,45 +94,111 @@ defmodule NativeGossip.Status do
           overloaded: boolean,
           readiness: %{signed: [non_neg_integer], unsigned: non_neg_integer},
           peers: %{Peer.state_name() => non_neg_integer},
-          faults: [Events.Fault.t()]
+          faults: [fault]
         }
 
   @doc false
-  @spec new(topology :: term, fields :: map) :: t
-  def new(topology, fields) do
-    counts =
-      Map.new(for key <- [:counters, :last_refused, :peers], do: {key, Map.new(fields[key])})
-
-    struct!(__MODULE__, fields |> Map.merge(counts) |> Map.put(:topology, topology))
+  @spec new(topology :: term, facts :: map, %{String.t() => Probe.Result.t()}) :: {t, [Peer.t()]}
+  def new(topology, %{status: fields} = facts, probes) do
+    maps = for key <- [:counters, :last_refused, :peers], do: {key, Map.new(fields[key])}
+    status = struct!(__MODULE__, Enum.into([topology: topology] ++ maps, fields))
+    hidden = Enum.map(Node.list(:hidden), &Atom.to_string/1)
+    peers = Enum.map(facts.peers, &Peer.new(&1, probes[&1.name], &1.name in hidden))
+    {%{status | findings: Diagnosis.of_topology(status, peers, probes, facts.warnings)}, peers}
   end
 
   @doc """
-  The same as a map of atoms, numbers, strings, lists and maps, as JSON has them: an address is `"10.0.0.5"`, an
-  address with its port `"10.0.0.5:45892"`, and the incarnation a string of hexadecimal digits.
+  Returns a map that any JSON encoder accepts.
+
+  Addresses become strings like `"10.0.0.5:45892"`, the incarnation becomes hexadecimal, and findings lose their `facts`.
   """
   @spec to_map(t) :: map
   def to_map(%__MODULE__{} = status) do
-    hex = status.incarnation && Text.hex(status.incarnation)
-    Plain.term(%{status | incarnation: hex})
+    findings = Enum.map(status.findings, &Map.delete(&1, :facts))
+    Json.plain(%{status | incarnation: hex(status.incarnation), findings: findings})
+  end
+
+  defp hex(nil), do: nil
+  defp hex(incarnation), do: Base.encode16(<<incarnation::64>>, case: :lower)
+
+  @doc false
+  @spec lines(t) :: [String.t(), ...]
+  def lines(status) do
+    sections = [
+      node: ["#{status.node || "no name"}"],
+      socket: [socket(status.socket)],
+      interface: Enum.map(status.memberships, &membership/1),
+      heartbeats: [heartbeats(status)],
+      packets: [packets(status.counters)],
+      refused: Enum.map(Enum.sort(status.last_refused), &refusal(&1, status)),
+      signing: signing(status.readiness),
+      finding: Enum.map(status.findings, &Finding.sentence/1)
+    ]
+
+    [
+      title(status)
+      | columns(for {label, texts} <- sections, text <- texts, do: ["#{label}", text])
+    ]
+  end
+
+  defp title(status) do
+    {connected, others} = Map.pop(status.peers, :connected)
+    states = for {state, count} <- Enum.sort(others), count > 0, do: ", #{count} #{state}"
+    flags = for {flag, true} <- Map.take(status, [:draining, :overloaded]), do: ", #{flag}"
+    "#{topology(status.topology)}: #{count(connected, "peer")} connected#{states}#{flags}"
+  end
+
+  defp socket(socket) do
+    state = if socket.open, do: "open", else: "closed"
+    kind = if socket.broadcast, do: "broadcast", else: "group"
+    "#{state}, #{address(socket.address)}, #{kind} #{address(socket.target)}"
+  end
+
+  defp membership(%{joined: false} = membership), do: "#{interface(membership)}: not joined"
+
+  defp membership(membership) do
+    "#{interface(membership)}: joined, own heartbeat #{heard(membership.echo_ms)}, " <>
+      "other hosts #{heard(membership.heard_ms)}"
+  end
+
+  defp heard(nil), do: "not heard"
+  defp heard(ms), do: "heard #{span(ms)} ago"
+
+  defp heartbeats(status) do
+    "#{form(status.heartbeat_form)}, at most #{span(status.interval_ms)} apart, " <>
+      "#{status.counters.sent} sent, #{count(status.send_failures, "send error")}"
+  end
+
+  defp packets(%{received: received, accepted: accepted, copied: copied, echoed: echoed}) do
+    refused = received - accepted - copied - echoed
+
+    "#{received} received: #{accepted} accepted, #{copied} copied, #{echoed} own, #{refused} refused"
+  end
+
+  @doc false
+  @spec refusal({cause :: atom, last_refused}, t) :: String.t()
+  def refusal({cause, last}, status) do
+    "#{status.counters[cause]} #{cause}, the last #{span(last.ms)} ago " <>
+      "from #{address(last.source)}#{on(last.interface)}"
+  end
+
+  defp signing(%{signed: []}), do: []
+
+  defp signing(%{signed: signed, unsigned: unsigned}) do
+    counts = Enum.with_index(signed, &"#{&1} with secret #{&2 + 1}, ")
+    ["#{counts}#{unsigned} unsigned"]
   end
 
   defimpl String.Chars do
-    def to_string(status), do: Enum.join([Text.title(status) | Text.lines(status)], "\n  ")
+    def to_string(status), do: Enum.join(@for.lines(status), "\n  ")
   end
 
   defimpl Inspect do
     import Inspect.Algebra
 
-    def inspect(status, _opts) do
-      lines = for line <- Text.lines(status), do: concat(line(), line)
-
-      concat([
-        "#NativeGossip.Status<",
-        Text.title(status),
-        nest(concat(lines), 2),
-        line(),
-        ">"
-      ])
+    def inspect(status, _options) do
+      lines = status |> @for.lines() |> Enum.intersperse(line()) |> concat()
+      concat(["#NativeGossip.Status<", nest(lines, 2), line(), ">"])
     end
   end
 end

@@ -1,133 +1,133 @@
 defmodule NativeGossip.Telemetry do
-  alias NativeGossip.Events
-  alias NativeGossip.Events.{Fields, Log}
+  alias NativeGossip.{Diagnosis, Events, Log, Topologies}
 
-  # The first list is never empty.
-  words = fn always, maybe ->
-    Enum.map_join(always, ", ", &"`#{&1}`") <> Enum.map_join(maybe, &", `#{&1}`?")
-  end
-
-  row = fn name ->
-    {always, maybe} = Events.fields(name)
-    {measured, told} = Enum.split_with(always, &Fields.measurement?/1)
-    {maybe_measured, maybe_told} = Enum.split_with(maybe, &Fields.measurement?/1)
-
-    "| `#{inspect(Events.telemetry(name))}` | #{words.([:count | measured], maybe_measured)} " <>
-      "| #{words.([:topology | told], maybe_told)} | #{Events.meaning(name)} |\n"
-  end
-
-  meaning = fn {field, meaning} -> "| `#{field}` | #{meaning} |\n" end
+  rows =
+    for name <- Events.names() do
+      {always, optional} = Events.fields(name)
+      fields = Enum.split_with(always ++ optional, &Events.measurement?/1)
+      format = &if(&1 in optional, do: "`#{&1}`?", else: "`#{&1}`")
+      cells = for list <- Tuple.to_list(fields), do: [Enum.map_join(list, ", ", format), " | "]
+      "| `#{inspect(Events.telemetry(name))}` | #{cells}#{Events.meaning(name)} |\n"
+    end
 
   @moduledoc """
-  What happens, as events of `:telemetry`.
+  The `:telemetry` events and metrics of `NativeGossip.Strategy`.
 
       :telemetry.attach("my_app.unreachable", [:native_gossip, :peer, :unreachable], &MyApp.page/4, nil)
 
-  Each measurement and each word of metadata stands below; one with a `?` comes where it applies. The same
-  events make the log, whose levels are in `NativeGossip.Events`. Beside them, each connection attempt makes an
-  event of libcluster: `[:libcluster, :connect_node, :ok]` or `[:libcluster, :connect_node, :error]`.
+  Most handlers run in the process that sends heartbeats. Keep them short, and don't call `NativeGossip.status/1` or
+  `NativeGossip.peers/1` from them.
+
+  ## Events
+
+  Every event has the measurement `count` (1) and the metadata `topology`. Fields marked `?` are optional. An event that
+  keeps recurring is emitted less and less often, so use `poll/0` or `NativeGossip.counters/1` for exact numbers.
+  libcluster also emits `[:libcluster, :connect_node, :ok | :error]` for each attempt.
 
   | event | measurements | metadata | when |
   |---|---|---|---|
-  #{Enum.map(Events.names(), row)}
-  ## Measurements
+  #{rows}
+  ## Fields
 
-  | measurement | what it is |
+  | field | meaning |
   |---|---|
-  | `count` | 1 |
-  #{Enum.map(Fields.measurements(), meaning)}
-  ## Metadata
-
-  Addresses are those of `:inet`: tuples of four or eight integers.
-
-  | metadata | what it is |
-  |---|---|
-  | `topology` | the name of the topology in the configuration of libcluster |
-  #{Enum.map(Fields.metadata(), meaning)}
-  ## Handlers
-
-  A handler runs in the process that has found out what happened, most often the one that sends and receives
-  heartbeats: one that waits holds them up, and `NativeGossip.status/1` and `NativeGossip.peers/1` refuse to be
-  called there. Have it send a message, or count. One that fails is detached by
-  `:telemetry`, and harms nothing else.
-
-  The log is a handler, too, attached when the application `native_gossip` starts, or with the first strategy where
-  it is not started. `detach_log/0` has your own handler tell what happens in its place:
-
-      # in the module of your application, before Cluster.Supervisor starts
-      :ok = NativeGossip.Telemetry.detach_log()
-      :ok = :telemetry.attach_many("my_app.gossip", NativeGossip.Telemetry.events(), &MyApp.Gossip.handle/4, nil)
-
-  Heartbeats are events with libcluster's `debug` flag alone: without it none of them reaches the BEAM. What is
-  counted of them has no events, and costs nothing: read `NativeGossip.counters/1`.
+  | `node` | a node name. It is a string if it comes from a heartbeat |
+  | `cause`, `fault`, `warning` | the code of a `NativeGossip.Finding` |
+  | `packets` | packets refused for this cause since the last event |
+  | `source`, `target` | `{address, port}`. Addresses are `:inet` tuples |
+  | `interface` | for packets, its name or nil. Otherwise a map with `name`, `index` and `address` |
+  | `heartbeat_form` | `:sealed`, `:signed` or `:plain` |
+  | `taken`, `lost` | heartbeats received and missed so far; nil if the node doesn't sign |
+  | `probe` | a `NativeGossip.Probe.Result` |
+  | `off_ms`, `by_ms` | how far a clock is ahead of ours, and how far it was set ahead |
+  | `step`, `code`, `text` | the system call that failed, the OS error number and its message |
+  | `wanted`, `reason` | an entry of `multicast_if` (`{:name, name}` or `{:address, address}`), and why it is unusable |
+  | `failing`, `missing`, `of`, `some` | how many seeds or interfaces fail, out of how many, and the first three |
+  | `awaited`, `outcome`, `alive` | the `:nodes` option, `:ok` or `:error`, and whether this node has a name |
+  | `connected`, `absent`, `heard`, `waited_ms` | see `NativeGossip.await/2` |
+  | `loops`, `schedulers` | the number of topologies and of dirty IO schedulers |
   """
 
-  @doc """
-  The names of all events, in the order of the table.
+  # Metadata with few values. Node names aren't among them: anyone can forge those.
+  @tags [:cause, :fault, :warning, :outcome]
 
-      iex> [:native_gossip, :peer, :connected] in NativeGossip.Telemetry.events()
-      true
-  """
+  @doc "Returns the names of all events."
   @spec events() :: [[atom, ...]]
   def events, do: Enum.map(Events.names(), &Events.telemetry/1)
 
-  # Words of metadata of which there are few: a name of a node is none, as strangers may make some up.
-  @tags [:cause, :fault, :warning, :outcome]
+  @doc """
+  Emits `[:native_gossip, :cluster, :polled]` for each topology. Call it from `:telemetry_poller`:
+
+      {:telemetry_poller, measurements: [{NativeGossip.Telemetry, :poll, []}], period: 10_000}
+
+    * `connected_peers`: peers that are connected
+    * `unconnected_peers`: peers that are heard, but neither connected nor shutting down
+    * `findings`: the warnings among the findings of `NativeGossip.status/1`
+
+  It skips a topology that doesn't answer, because the poller would drop a function that raises.
+  """
+  @spec poll() :: :ok
+  def poll do
+    Enum.each(Topologies.all(), fn entry ->
+      with {:ok, {status, peers}} <- Topologies.snapshot(entry),
+           do: Events.emit(entry.topology, {:cluster_polled, measure(status, peers)})
+    end)
+  end
+
+  defp measure(status, peers) do
+    heard = Enum.filter(peers, &Diagnosis.recent?(&1.heard_ms, status.interval_ms))
+
+    %{
+      connected_peers: Enum.count(peers, &(&1.state in [:connected, :leaving])),
+      unconnected_peers: Enum.count(heard, &(&1.state not in [:connected, :leaving, :left])),
+      findings: Enum.count(status.findings, &(&1.level == :warning))
+    }
+  end
 
   @doc """
-  Metrics of the events for whatever reports `Telemetry.Metrics`, as Phoenix LiveDashboard does:
+  Returns `Telemetry.Metrics` definitions, for example for Phoenix LiveDashboard:
 
-      # in the module MyAppWeb.Telemetry
-      def metrics, do: NativeGossip.Telemetry.metrics() ++ [...]
+      def metrics, do: NativeGossip.Telemetry.metrics() ++ my_metrics()
 
-  For each event of the log there is a counter, as `native_gossip.peer.connected.count`; for packets refused a
-  sum, `native_gossip.packets.refused.packets`; for each other measurement that an event always has, the last
-  value, as `native_gossip.clock.off.off_ms`. The tags are `topology`, and where they are metadata of the event
-  `cause`, `fault`, `warning` and `outcome`. The last values of clocks have the tag `node`, too.
+  Each event except heartbeats has a counter, such as `native_gossip.peer.connected.count`. Refused packets are summed,
+  and other measurements report their last value. The tags are `topology`, `cause`, `fault`, `warning` and `outcome`,
+  plus `node` for clocks.
 
-  Raises where the library `telemetry_metrics` is not there.
+  Raises if your application doesn't depend on `:telemetry_metrics`.
   """
-  @spec metrics() :: [struct, ...]
-  def metrics, do: metrics(Telemetry.Metrics)
+  @spec metrics() :: [struct]
+  def metrics do
+    if not Code.ensure_loaded?(Telemetry.Metrics),
+      do: raise(~S(metrics/0 needs {:telemetry_metrics, "~> 1.0"} in the deps of your mix.exs))
 
-  # The library is no dependency: it is there where the application has it.
-  defp metrics(library) do
-    unless Code.ensure_loaded?(library) do
-      raise "NativeGossip.Telemetry.metrics/0 makes metrics of the library telemetry_metrics, which is not there. " <>
-              ~S(Add {:telemetry_metrics, "~> 1.0"} to the deps of your mix.exs)
-    end
-
-    for name <- Events.names(),
-        Events.level(name, %{}) != :debug,
-        {kind, measurement, tags, options} <- metrics_of(name) do
-      metric = Enum.join(Events.telemetry(name) ++ [measurement], ".")
-      options = [tags: [:topology | tags], description: Events.meaning(name)] ++ options
-      apply(library, kind, [metric, options])
+    for name <- Events.names() -- [:heartbeat_sent, :heartbeat_received],
+        {fields, _optional} = Events.fields(name),
+        measurement <- Enum.filter([:count | fields], &Events.measurement?/1) do
+      {kind, tags, options} = metric(measurement)
+      tags = [:topology | Enum.filter(fields, &(&1 in tags))]
+      path = Enum.join(Events.telemetry(name) ++ [measurement], ".")
+      options = [tags: tags, description: Events.meaning(name)] ++ options
+      apply(Telemetry.Metrics, kind, [path, options])
     end
   end
 
-  defp metrics_of(name) do
-    {fields, _maybe} = Events.fields(name)
-    {measured, told} = Enum.split_with(fields, &Fields.measurement?/1)
-    tags = Enum.filter(told, &(&1 in @tags))
-    # The clocks of two nodes are two values.
-    whose = Enum.filter(told, &(&1 == :node))
+  defp metric(:count), do: {:counter, @tags, []}
+  defp metric(:packets), do: {:sum, @tags, []}
 
-    last = fn measurement -> {:last_value, measurement, tags ++ whose, unit(measurement)} end
-    sum = fn measurement -> {:sum, measurement, tags, []} end
-    values = for m <- measured, do: if(m == :packets, do: sum.(m), else: last.(m))
-    [{:counter, :count, tags, []} | values]
-  end
+  defp metric(time) when time in [:off_ms, :by_ms, :waited_ms],
+    do: {:last_value, [:node | @tags], unit: :millisecond}
 
-  defp unit(measurement) do
-    if String.ends_with?(Atom.to_string(measurement), "_ms"), do: [unit: :millisecond], else: []
-  end
+  defp metric(_gauge), do: {:last_value, @tags, []}
 
-  @doc "Has the events logged, as is done when the application `native_gossip` starts."
+  @doc """
+  Attaches the handler that logs events. The application does this when it starts.
+
+  Lines carry the Logger metadata `topology`, `node` (the node the line is about, as a string) and `finding` (the code).
+  """
   @spec attach_log() :: :ok
   defdelegate attach_log, to: Log, as: :attach
 
-  @doc "Has the events not logged any more, until `attach_log/0` or another start of the application."
+  @doc "Stops logging events, for example to log them with your own handler and `NativeGossip.Events`."
   @spec detach_log() :: :ok
   defdelegate detach_log, to: Log, as: :detach
 end

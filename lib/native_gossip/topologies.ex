@@ -1,19 +1,12 @@
 defmodule NativeGossip.Topologies do
-  @moduledoc """
-  Which topologies run on this node, each with the process of its strategy and what belongs to it.
+  @moduledoc false
+  # Finds the topologies that run on this node, and asks them for their state.
+  # The registry has duplicate keys because two supervisors may use the same topology name.
 
-  A `Registry` with duplicate keys: two supervisors may run topologies of one name. An entry goes with
-  the process that made it. Whoever asks reads it here, and calls no process: there is none that a
-  wrong argument could harm, or whose answer would have to be waited for.
-  """
+  alias NativeGossip.{Events, Loop, Native, Options, Peer, Prober, Status, Words}
 
-  alias NativeGossip.{Events, Native, Options}
-
-  @typedoc "What belongs to a strategy: the Rust half, who serves it, and who has failed connections probed."
-  @type parts :: %{native: Native.t(), loop: pid, prober: pid | nil, cluster: cluster}
-
-  @typedoc "Equal for two topologies that find the same nodes."
-  @type cluster :: non_neg_integer
+  # A loop that has a scheduler answers within milliseconds.
+  @timeout_ms 5_000
 
   @type entry :: %{
           topology: term,
@@ -21,78 +14,109 @@ defmodule NativeGossip.Topologies do
           native: Native.t(),
           loop: pid,
           prober: pid | nil,
-          cluster: cluster
+          fingerprint: non_neg_integer
         }
 
-  @doc false
+  @spec child_spec(term) :: Supervisor.child_spec()
   def child_spec(_), do: Registry.child_spec(keys: :duplicate, name: __MODULE__)
 
   @doc """
-  Enters the topology of the calling process, which is linked to the process returned. Where the
-  application `native_gossip` is not started there is none: the strategy works, and cannot be found.
+  Registers the caller's topology, and links the caller to the returned process. Returns nil if the application isn't
+  started: the strategy then works, but can't be found.
   """
-  @spec register(topology :: term, parts) :: pid | nil
-  def register(topology, parts) do
+  @spec register(topology :: term, Options.t(), parts :: map) :: pid | nil
+  def register(topology, options, parts) do
     if Process.whereis(__MODULE__) do
-      # After a crash the registry and the strategies start again at the same time: this waits for the registry.
+      # After a crash, the registry and the strategies restart at the same time. This waits for the registry.
       _ = Supervisor.which_children(__MODULE__)
+      parts = Map.put(parts, :fingerprint, fingerprint(options))
       {:ok, registry} = Registry.register(__MODULE__, topology, parts)
       registry
     end
   end
 
-  @doc "What the topologies of a cluster have in common."
-  @spec cluster(Options.t()) :: cluster
-  def cluster(options),
-    do: :erlang.phash2(Map.take(options, [:multicast_addr, :port, :secret, :cluster]))
-
-  @doc "A warning if a topology with these options already runs on this node."
-  @spec same(Options.t()) :: [Events.t()]
-  def same(options) do
-    case Enum.find(all(), &(&1.cluster == cluster(options))) do
+  @doc "A warning if a running topology already finds the same nodes."
+  @spec duplicate(Options.t()) :: [Events.t()]
+  def duplicate(options) do
+    case Enum.find(all(), &(&1.fingerprint == fingerprint(options))) do
       nil -> []
       %{topology: other} -> [{:option_warning, %{warning: :same_topology, other: other}}]
     end
   end
 
-  @doc """
-  All topologies that run, in the order of their names.
-  """
+  defp fingerprint(options),
+    do: :erlang.phash2(Map.take(options, [:multicast_addr, :port, :secret, :cluster]))
+
+  @doc "All running topologies, sorted by name."
   @spec all() :: [entry]
   def all do
-    # A process that has ended keeps its entry for a moment.
-    for {topology, strategy, parts} <- Enum.sort(entries()),
+    everything = [{{:"$1", :"$2", :"$3"}, [], [{{:"$1", :"$2", :"$3"}}]}]
+
+    # A process keeps its entry for a moment after it exits.
+    for {topology, strategy, parts} <- Enum.sort(Registry.select(__MODULE__, everything)),
         Process.alive?(strategy),
         do: Map.merge(parts, %{topology: topology, strategy: strategy})
-  end
-
-  defp entries do
-    Registry.select(__MODULE__, [{{:"$1", :"$2", :"$3"}, [], [{{:"$1", :"$2", :"$3"}}]}])
   rescue
-    # The registry is not started, or just starts again: the strategies that were in it end with it.
+    # The registry isn't running.
     ArgumentError -> []
   end
 
-  @doc """
-  The one entry of a topology, or of a strategy's process.
-
-  Raises `ArgumentError` where there is none, or more than one.
-  """
   @spec find!(topology :: term | pid) :: entry
-  def find!(asked) do
+  def find!(wanted) do
     entries = all()
 
-    case Enum.filter(entries, &(asked in [&1.topology, &1.strategy])) do
-      [entry] -> entry
-      [] -> raise ArgumentError, unknown(asked, entries)
-      several -> raise ArgumentError, ambiguous(asked, several)
+    case Enum.filter(entries, &(wanted in [&1.topology, &1.strategy])) do
+      [entry] ->
+        entry
+
+      [] ->
+        raise ArgumentError, "#{inspect(wanted)} isn't a running topology. #{running(entries)}"
+
+      several ->
+        raise ArgumentError,
+              "topology #{inspect(wanted)} runs #{length(several)} times. " <>
+                "Pass the pid of a strategy instead: #{Words.list(several, &inspect(&1.strategy))}"
     end
   end
 
-  @doc """
-  The supervisor of a strategy, and the specification with which it starts it; nil where there is none that could start
-  it again.
-  """
+  defp running([]),
+    do: "Start the application :native_gossip, then Cluster.Supervisor with NativeGossip.Strategy"
+
+  defp running(entries), do: "Running: #{Words.list(entries, &inspect(&1.topology))}"
+
+  @doc "The status and the peers of a topology."
+  @spec snapshot(entry) :: {:ok, {Status.t(), [Peer.t()]}} | {:error, Exception.t()}
+  def snapshot(entry) do
+    case Loop.snapshot(entry.loop, entry.native, @timeout_ms) do
+      {:ok, facts} -> {:ok, Status.new(entry.topology, facts, Prober.results(entry.prober))}
+      {:error, reason} -> {:error, exception(reason, "topology #{inspect(entry.topology)}")}
+    end
+  end
+
+  @spec snapshot!(entry) :: {Status.t(), [Peer.t()]}
+  def snapshot!(entry) do
+    case snapshot(entry) do
+      {:ok, snapshot} -> snapshot
+      {:error, exception} -> raise exception
+    end
+  end
+
+  defp exception(:stopped, topology), do: ArgumentError.exception("#{topology} has stopped")
+
+  defp exception(:own_loop, topology) do
+    RuntimeError.exception(
+      "#{topology} can't answer its own telemetry handler. Ask from another process"
+    )
+  end
+
+  defp exception(:timeout, topology) do
+    RuntimeError.exception(
+      "#{topology} didn't answer within #{Words.span(@timeout_ms)}. Check the load of this host, " <>
+        "or start the VM with more dirty IO schedulers (+SDio 16)"
+    )
+  end
+
+  @doc "The supervisor of a strategy and its child spec, or nil if no supervisor can restart it."
   @spec child(entry) :: {supervisor :: pid, :supervisor.child_spec()} | nil
   def child(%{strategy: strategy}) do
     with {:parent, parent} when is_pid(parent) <- Process.info(strategy, :parent),
@@ -105,35 +129,5 @@ defmodule NativeGossip.Topologies do
     else
       _other -> nil
     end
-  end
-
-  defp unknown(asked, entries) do
-    what =
-      if is_pid(asked),
-        do: "is not the process of a strategy",
-        else: "is not a topology that runs"
-
-    "#{inspect(asked)} #{what} with NativeGossip.Strategy on this node. " <> there_are(entries)
-  end
-
-  defp there_are([]) do
-    started =
-      if Process.whereis(__MODULE__),
-        do: "Start Cluster.Supervisor with a topology whose strategy is NativeGossip.Strategy.",
-        else: "Start the application :native_gossip before Cluster.Supervisor."
-
-    "None runs. " <> started
-  end
-
-  defp there_are(entries) do
-    names = entries |> Enum.map(&inspect(&1.topology)) |> Enum.uniq()
-    "Those that run are: #{Enum.join(names, ", ")}."
-  end
-
-  defp ambiguous(topology, entries) do
-    pids = Enum.map_join(entries, ", ", &inspect(&1.strategy))
-
-    "topology #{inspect(topology)} runs #{length(entries)} times on this node. " <>
-      "Give the pid of one of its strategies instead of the name: #{pids}."
   end
 end

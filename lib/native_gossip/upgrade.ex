@@ -1,38 +1,40 @@
 defmodule NativeGossip.Upgrade do
-  @moduledoc """
-  What an upgrade of a release does before and after it loads another version of this application: the steps around the
-  restart in `native_gossip.appup`.
-
-  A library of NIFs is loaded only where the one before is gone, and whoever runs the code of before is killed. So each
-  strategy ends in its supervisor, which keeps its specification, and starts again there. Connections between nodes are
-  Erlang's, and stay.
-  """
+  @moduledoc false
+  # The steps of a hot upgrade. A NIF library only loads once the old one is gone, so each strategy is stopped in its
+  # supervisor and started again. Connections between nodes belong to Erlang and stay open.
 
   alias NativeGossip.{Loop, Native, Topologies}
 
-  # This module is replaced in between, and another version of it reads what this one wrote: a list of supervisors, each
-  # with the id of a child.
+  # The key of a list of `{supervisor, child_id}`. Another version of this module reads it, so keep the format.
   @stopped __MODULE__
 
   # A loop ends within milliseconds of its strategy.
   @loops_timeout 5_000
 
-  @doc """
-  To be called before anything changes, so that an upgrade that cannot end well does not begin.
+  @doc "The contents of `native_gossip.appup`, which upgrades from any version to this one, and back."
+  @spec appup(version :: String.t()) :: binary
+  def appup(version) do
+    # An error before the point of no return cancels the upgrade. One after it restarts the node.
+    steps = [
+      {:apply, {__MODULE__, :check_topologies, []}},
+      :point_of_no_return,
+      {:apply, {__MODULE__, :stop_topologies, []}},
+      {:restart_application, :native_gossip},
+      {:apply, {__MODULE__, :start_topologies, []}}
+    ]
 
-  Raises `ArgumentError` where a strategy could not be started again: because what started it is no `Supervisor`, or
-  does not keep its specification.
-  """
+    appup = {to_charlist(version), [{".*", steps}], [{".*", steps}]}
+    IO.chardata_to_string(:io_lib.format("~tp.~n", [appup]))
+  end
+
+  @doc "Raises `ArgumentError` if a strategy has no supervisor that can restart it."
   @spec check_topologies() :: :ok
   def check_topologies do
     _children = children(Topologies.all())
     :ok
   end
 
-  @doc """
-  Ends the strategy of each topology that runs, and returns when their sockets are closed. What had ended
-  already when it is called again is remembered.
-  """
+  @doc "Stops all strategies, and returns when their sockets are closed."
   @spec stop_topologies() :: :ok
   def stop_topologies do
     running = Topologies.all()
@@ -45,11 +47,7 @@ defmodule NativeGossip.Upgrade do
     await_closed(System.monotonic_time(:millisecond) + @loops_timeout)
   end
 
-  @doc """
-  Starts those again that `stop_topologies/0` ended.
-
-  Raises `RuntimeError` with those that do not start, after all were tried.
-  """
+  @doc "Restarts the stopped strategies. Tries all of them, then raises if any failed."
   @spec start_topologies() :: :ok
   def start_topologies do
     failed =
@@ -64,20 +62,19 @@ defmodule NativeGossip.Upgrade do
 
   # The supervisor has the options that it was started with, so a correction needs its restart.
   defp refused(failed) do
-    reasons = for {id, reason} <- failed, do: "#{inspect(id)}: #{written(reason)}\n"
+    reasons = for {id, reason} <- failed, do: "#{inspect(id)}: #{format_reason(reason)}\n"
 
-    "after an upgrade these topologies do not start again:\n#{reasons}" <>
-      "Read the reason. Where an option is refused, correct it in config :libcluster, topologies: … and restart the " <>
-      "node with it, before the upgrade"
+    "these topologies didn't restart after the upgrade:\n#{reasons}" <>
+      "If an option was refused, correct it and restart the node before you upgrade"
   end
 
-  # What a start raises in its supervisor, or its process. The arguments in a stack trace may be options.
-  defp written({:EXIT, reason}), do: written(reason)
+  # The arguments in a stack trace may contain the secret.
+  defp format_reason({:EXIT, reason}), do: format_reason(reason)
 
-  defp written({reason, stack}) when is_list(stack),
+  defp format_reason({reason, stack}) when is_list(stack),
     do: Exception.message(Exception.normalize(:error, reason, Loop.without_arguments(stack)))
 
-  defp written(reason), do: Exception.format_exit(reason)
+  defp format_reason(reason), do: Exception.format_exit(reason)
 
   defp restart(supervisor, id) do
     case Supervisor.restart_child(supervisor, id) do
@@ -85,7 +82,7 @@ defmodule NativeGossip.Upgrade do
       started_or_not -> started_or_not
     end
   catch
-    # Whoever starts that supervisor starts its children.
+    # The supervisor is gone, and starts its children when it returns.
     :exit, {:noproc, _} -> :ok
   end
 
@@ -97,14 +94,13 @@ defmodule NativeGossip.Upgrade do
         [{supervisor, id}]
 
       nil ->
-        # One that has ended meanwhile is of no concern.
         if Process.alive?(strategy), do: raise(ArgumentError, no_supervisor(topology)), else: []
     end
   end
 
   defp no_supervisor(topology) do
-    "the strategy of topology #{inspect(topology)} has no Supervisor that could start it again after an upgrade: " <>
-      "expected a permanent child of one, as of Cluster.Supervisor. Stop it before the upgrade."
+    "topology #{inspect(topology)} has no Supervisor that can restart it after an upgrade. " <>
+      "Run it under Cluster.Supervisor, or stop it first"
   end
 
   defp await_end(loop) do
@@ -115,7 +111,7 @@ defmodule NativeGossip.Upgrade do
     end
   end
 
-  # The process of a loop may have ended before the NIF in which it was has returned.
+  # A loop's process can exit before its NIF call returns.
   defp await_closed(deadline) do
     if Native.loops() > 0 and System.monotonic_time(:millisecond) < deadline do
       Process.sleep(1)

@@ -6,8 +6,6 @@ defmodule NativeGossip.Witness do
 
   use GenServer
 
-  alias NativeGossip.Probe.Cause
-
   # In ms. Attempts come every 30 s, so an older reason is out of date.
   @valid 120_000
 
@@ -24,7 +22,7 @@ defmodule NativeGossip.Witness do
     {"overlapping partitions", :kept_apart}
   ]
 
-  @type reason :: {proven :: Cause.t() | nil, details :: term}
+  @type reason :: {proven_cause :: atom, details :: term}
 
   @spec start_link(term) :: GenServer.on_start()
   def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
@@ -38,11 +36,10 @@ defmodule NativeGossip.Witness do
   end
 
   @doc "Keeps the reason if the calling process, which is about to connect to the node, doesn't succeed."
-  @spec observe(node) :: :ok
+  @spec observe(node) :: observer :: pid
   def observe(node) do
     caller = self()
-    _ = Node.alive?() && spawn(fn -> find_setup(node, Process.monitor(caller), @pauses) end)
-    :ok
+    spawn(fn -> Node.alive?() && find_setup(node, Process.monitor(caller), @pauses) end)
   end
 
   @doc "Keeps a reason."
@@ -124,6 +121,7 @@ defmodule NativeGossip.Witness do
     # So that terminate/2 is called.
     Process.flag(:trap_exit, true)
     _ = :logger.add_handler(__MODULE__, __MODULE__, %{level: :warning})
+    :ok = :net_kernel.monitor_nodes(true, node_type: :all)
     {:ok, %{}}
   end
 
@@ -144,7 +142,15 @@ defmodule NativeGossip.Witness do
   def handle_call({:last, node}, _from, reasons), do: {:reply, valid(reasons[node]), reasons}
   def handle_call(_, _from, reasons), do: {:reply, {:error, :unknown_call}, reasons}
 
+  # A connection disproves every reason, except that `global` keeps closing it.
   @impl GenServer
+  def handle_info({:nodeup, node, _info}, reasons) do
+    case valid(reasons[node]) do
+      {:kept_apart, _} -> {:noreply, reasons}
+      _other -> {:noreply, Map.delete(reasons, node)}
+    end
+  end
+
   def handle_info(_, reasons), do: {:noreply, reasons}
 
   @impl GenServer

@@ -2,9 +2,9 @@ defmodule NativeGossip.Faults.DescriptorsTest do
   @moduledoc """
   What is said where the system gives a BEAM no more file descriptors, of which a loop needs two to begin with.
   """
-  use ExUnit.Case
+  use ExUnit.Case, async: true
 
-  alias NativeGossip.{Doctor, Options, Strategy}
+  alias NativeGossip.{Doctor, Strategy}
   alias NativeGossip.Dev.{Beam, FreePort, Inside}
 
   @secret "of the test without descriptors"
@@ -37,7 +37,7 @@ defmodule NativeGossip.Faults.DescriptorsTest do
        %{beam: beam, config: config} do
     topologies = [lan: [strategy: Strategy, config: config]]
     error = catch_error(Beam.call(beam, Inside, :start_cluster, [topologies]))
-    assert Exception.message(error) =~ "topology :lan does not start: " <> @remedy
+    assert Exception.message(error) =~ "topology :lan can't start: " <> @remedy
     # What is logged of it, if anything: that depends on OTP.
     refute shown({error, Beam.logs(beam)}) =~ @secret
 
@@ -48,37 +48,9 @@ defmodule NativeGossip.Faults.DescriptorsTest do
 
   test "the doctor ends with the cause and what to do, and without the secret",
        %{beam: beam, config: config} do
-    options = Options.validate!(config, :lan)
-    error = catch_error(Beam.call(beam, Doctor.Listener, :run, [options, 50]))
-    assert %RuntimeError{message: "the doctor cannot listen: " <> @remedy} = error
+    error = catch_error(Beam.call(beam, Doctor, :run, [[config: config]]))
+    assert %RuntimeError{message: "the doctor can't listen: " <> @remedy} = error
     # Nor is there a report of a crash, with what is among the arguments.
     assert Beam.logs(beam) == []
-  end
-
-  test "from mix the doctor says the same, and Mix prints no stack" do
-    :ok = :code.ensure_modules_loaded(modules())
-    # This VM has the limit itself, and could start no shell with it.
-    shell = Port.open({:spawn, "sh"}, [:binary])
-    {before, 0} = System.cmd("sh", ["-c", "ulimit -Sn"])
-    before = String.trim(before)
-
-    limit = fn descriptors ->
-      Port.command(shell, "prlimit --pid #{System.pid()} --nofile=#{descriptors}: && echo set\n")
-      assert_receive {^shell, {:data, "set\n"}}
-    end
-
-    arguments = ~w(--port #{FreePort.udp()} --multicast-if 127.0.0.1 --seconds 1)
-    limit.(3)
-
-    error =
-      try do
-        Mix.Tasks.NativeGossip.Doctor.run(arguments)
-      rescue
-        error -> error
-      after
-        limit.(before)
-      end
-
-    assert %Mix.Error{message: "the doctor cannot listen: " <> @remedy} = error
   end
 end

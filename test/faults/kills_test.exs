@@ -28,8 +28,7 @@ defmodule NativeGossip.Faults.KillsTest do
     # The first blows load what is loaded once.
     Beam.call(beam, Kills, :run, [:lan, 20, seed])
     before = %{sockets: 1, loops: 1} = Holdings.of(beam, port)
-    blows = Beam.call(beam, Kills, :run, [:lan, times, seed], :infinity)
-    IO.puts(report(blows, seed))
+    Beam.call(beam, Kills, :run, [:lan, times, seed], :infinity)
 
     Await.until(
       "it holds what it held before, #{inspect(before)}, after #{times} kills, seed #{seed}",
@@ -41,29 +40,20 @@ defmodule NativeGossip.Faults.KillsTest do
   end
 
   # All but the one that the loop holds and the one that a file needs are held at once, and then the
-  # loop goes on and a file can be written and read.
+  # loop goes on and files still work.
   defp assert_schedulers_are_free(beam, folder) do
     fifo = Path.join(folder, "fifo")
     {_, 0} = System.cmd("mkfifo", [fifo])
     others = Beam.call(beam, :erlang, :system_info, [:dirty_io_schedulers]) - 2
     %{accepted: before} = Beam.call(beam, Inside, :counters, [:lan])
 
-    assert [_] = Beam.call(beam, Files, :hold, [fifo, others, Files, :measure, [folder, 1]])
+    assert Beam.call(beam, Files, :hold, [fifo, others, File, :ls!, [folder]]) == ["fifo"]
 
     Await.until(
       "it has gone on hearing",
       fn -> Beam.call(beam, Inside, :counters, [:lan]) end,
       &(&1.accepted > before)
     )
-  end
-
-  defp report(blows, seed) do
-    kinds = Enum.frequencies_by(blows, fn {target, way, _} -> {way, target} end)
-    deaf = Enum.map(blows, &elem(&1, 2))
-    counts = Enum.map_join(kinds, ", ", fn {{way, target}, n} -> "#{way} #{target} #{n}" end)
-
-    "\n#{length(blows)} kills, seed #{seed} (#{counts}): heard again after " <>
-      "#{Amount.median(deaf)} ms in the median, #{Enum.max(deaf)} ms at worst"
   end
 
   defp topologies(port), do: [lan: Topology.spec(port, heartbeat_interval: 50)]

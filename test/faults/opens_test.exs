@@ -39,11 +39,6 @@ defmodule NativeGossip.Faults.OpensTest do
 
     later = held(beam, port)
 
-    IO.puts(
-      "\n#{times} opens and closes, seed #{seed}: " <>
-        "resident #{change(before, later, :resident)}, VM #{change(before, later, :memory)}"
-    )
-
     for kind <- [:resident, :memory] do
       assert later[kind] - before[kind] < @megabytes * 1024 * 1024, "#{kind} grew"
     end
@@ -70,10 +65,5 @@ defmodule NativeGossip.Faults.OpensTest do
   defp held(beam, port) do
     memory = Beam.call(beam, Opens, :memory, [])
     %{resident: OsProcess.resident(beam.os_pid), memory: memory, rest: Holdings.of(beam, port)}
-  end
-
-  defp change(before, later, kind) do
-    [before, later] = for held <- [before, later], do: Float.round(held[kind] / 1_048_576, 2)
-    "#{before} -> #{later} MB"
   end
 end

@@ -1,75 +1,63 @@
 defmodule Mix.Tasks.NativeGossip.DoctorTest do
-  # The configuration of libcluster is everybody's.
-  use ExUnit.Case
+  use NativeGossip.Test.Judge
 
   import ExUnit.CaptureIO
 
   alias Mix.Tasks.NativeGossip.Doctor
-  alias NativeGossip.Dev.FreePort
-  alias NativeGossip.Doctor.Config
+  alias NativeGossip.Test.Topology
 
-  setup do
+  setup %{port: port} do
     before = Application.get_env(:libcluster, :topologies)
-    on_exit(fn -> Application.put_env(:libcluster, :topologies, before || []) end)
+    on_exit(fn -> configure(before) end)
+    configure(lan: Topology.spec(port, secret: "short"), other: [strategy: Cluster.Strategy.Epmd])
   end
 
   defp configure(topologies), do: Application.put_env(:libcluster, :topologies, topologies)
 
-  defp run(arguments) do
-    arguments = arguments ++ ~w(--seconds 1 --no-probe)
-    capture_io(fn -> assert catch_exit(Doctor.run(arguments)) == {:shutdown, 1} end)
+  defp run(flags),
+    do:
+      capture_io(fn ->
+        assert catch_exit(Doctor.run(~w(--seconds 1 #{flags}))) == {:shutdown, 1}
+      end)
+
+  test "it examines the configured topology, and flags override its options", %{port: port} do
+    assert run("") =~ ~r/lan: 233.252.1.32:#{port}, .*note: \[secret_short\].*- \[alone\] /s
+    assert run("--multicast-if none0") =~ ~r/\[interface_missing\].*only has lo \(127.0.0.1\)/
+    {:ok, _exclusive} = :gen_udp.open(port)
+    assert run("--json") =~ ~r/\A{.*"code":"socket".*"ok":false}\n\z/
   end
 
-  test "it prints a finding without colours where there is no terminal, and its status is 1" do
-    configure([])
-    output = run(~w(--port #{FreePort.udp()} --multicast-if 127.0.0.1))
-    assert output =~ "1 finding, the surest first:\n1. alone: no heartbeat was heard in 1 s"
-    refute output =~ "\e["
-    refute output =~ "…"
+  test "it takes no unicast packets from a node on this host", %{port: port} = context do
+    strategy = start(port)
+    doctor = Task.async(fn -> NativeGossip.Doctor.run(config: [cluster: "blue"], seconds: 2) end)
 
-    assert output =~
-             "no topology runs here or is configured, so what was not given has its default"
-  end
-
-  test "--json prints JSON alone, on one line" do
-    output = run(~w(--json --port #{FreePort.udp()} --multicast-if 127.0.0.1))
-    assert [json, ""] = String.split(output, "\n")
-    assert json =~ ~s("kind":"alone")
-    assert String.ends_with?(json, ~s("ok":false}))
-  end
-
-  test "a wrong argument, topology or option is refused with a word of what is right" do
-    configure(one: [strategy: NativeGossip.Strategy], two: [strategy: NativeGossip.Strategy])
-
-    for {arguments, words} <- [
-          {~w(lan), "unknown argument lan"},
-          {~w(--prot 1), "unknown option --prot"},
-          {~w(--node a@10.0.0.5), "unknown option --node"},
-          {~w(--port many), "--port cannot be many"},
-          {~w(--seconds 0), "--seconds cannot be 0"},
-          {~w(--seconds 3601), "--seconds cannot be 3601: 1 to 3600"},
-          {~w(--port 1),
-           "several topologies \\(:one, :two\\), so one has to be named: topology: :one, or --topology one of mix"},
-          {~w(--topology three), "no topology :three"},
-          {~w(--topology one --port 0), "expected an integer from 1 to 65535, got: 0"}
-        ] do
-      assert_raise Mix.Error, ~r/#{words}/, fn -> Doctor.run(arguments) end
-    end
-  end
-
-  test "the configuration has the topology, and the command line the last word" do
-    configure(
-      other: [strategy: Cluster.Strategy.Epmd],
-      lan: [strategy: NativeGossip.Strategy, config: [port: 4000, secret: "s3cret"]]
+    NativeGossip.Dev.Await.until(
+      "it listens",
+      fn -> NativeGossip.counters(:lan).doctor end,
+      &(&1 == 1)
     )
 
-    assert Config.of(nil, []) == {:lan, [port: 4000, secret: "s3cret"]}
-    assert Config.of(:lan, port: 4001) == {:lan, [secret: "s3cret", port: 4001]}
-    configure([])
-    assert Config.of(nil, port: 4001) == {Config.none(), [port: 4001]}
-    assert_raise ArgumentError, ~r/Those that there are: none/, fn -> Config.of(:lan, []) end
-    # It is told by what checks the options.
-    configure(lan: [strategy: NativeGossip.Strategy, config: %{port: 4000}])
-    assert Config.of(nil, port: 4001) == {:lan, %{port: 4000}}
+    assert judged(context, strategy, List.duplicate("stray", 20)) == %{undecryptable: 20}
+    assert [%{code: :cluster}] = Task.await(doctor, 60_000).findings
+  end
+
+  test "mistakes are refused with what was expected, and without the secret", %{port: port} do
+    configure(one: Topology.spec(port), two: Topology.spec(port))
+
+    for {flags, message} <- [
+          {"lan", ~r/unexpected argument: lan/},
+          {"--secert hunter2", ~r/--secert is unknown or needs a value. See/},
+          {"--port many", ~r/invalid value for --port: many/},
+          {"--seconds 3601", ~r/from 1 to 3600, got: 3601/},
+          {"", ~r/choose a topology. Running or configured: :one, :two/},
+          {"--topology three", ~r/unknown topology :three/},
+          {"--topology one --port 0", ~r/from 1 to 65535, got: 0/}
+        ],
+        do: assert_raise(Mix.Error, message, fn -> Doctor.run(~w(#{flags})) end)
+
+    for options <- [:lan, [second: 6], [to: :host], [config: %{secret: "hunter2"}]] do
+      error = assert_raise ArgumentError, ~r/expected/, fn -> NativeGossip.Doctor.run(options) end
+      refute error.message =~ "hunter2"
+    end
   end
 end

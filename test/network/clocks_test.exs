@@ -1,12 +1,12 @@
 defmodule NativeGossip.Network.ClocksTest do
   @moduledoc """
-  Proves what the simulation cannot: nodes with wrong clocks that require signatures take each other, and say so
+  Nodes with wrong clocks that require signatures take each other, and say so
   once. The clock of one BEAM is set by faketime; monotonic clocks are left alone, as a step of the wall clock does.
   """
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.faketime()
 
   alias NativeGossip.Dev.{Await, Beam, Mesh}
-  alias NativeGossip.Test.{Clock, Elapsed, Lan}
+  alias NativeGossip.Test.{Clock, Lan}
 
   @moduletag :tmp_dir
 
@@ -30,15 +30,9 @@ defmodule NativeGossip.Network.ClocksTest do
       told = fn -> for {beam, other} <- pairs, do: about(beam, other) end
 
       # If only one accepts the other, it dials, and they are a mesh nevertheless.
-      lines =
-        Elapsed.told("accepted by each other, #{unquote(what)}", fn ->
-          join(wrong)
-          Mesh.await([right, wrong])
-          Await.until("both say so", told, &match?([[_], [_]], &1))
-        end)
-
-      for [line] <- lines,
-          do: assert(line =~ "its heartbeats are taken, as they answer this node's")
+      join(wrong)
+      Mesh.await([right, wrong])
+      lines = Await.until("both say so", told, &match?([[_], [_]], &1))
 
       hear_on([right, wrong])
       assert told.() == lines
@@ -135,12 +129,12 @@ defmodule NativeGossip.Network.ClocksTest do
   defp about(beam, other) do
     for level <- [:info, :warning],
         line <- Lan.lines(beam, level),
-        line =~ ~s|the clock of :"#{other.name}"|,
+        line =~ ~s|[clock] the heartbeats of :"#{other.name}"|,
         do: line
   end
 
   defp stepped(beam),
-    do: for(line <- Lan.lines(beam, :info), line =~ "the clock of this host was set", do: line)
+    do: for(line <- Lan.lines(beam, :info), line =~ "this host's clock jumped", do: line)
 
   defp lost(beam),
     do: for(line <- Lan.lines(beam, :warning), line =~ "unable to connect", do: line)

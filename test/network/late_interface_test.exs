@@ -1,24 +1,24 @@
 defmodule NativeGossip.Network.LateInterfaceTest do
   @moduledoc """
-  Proves what the simulation cannot: what the system lists, routes and joins follows a link and
+  What the system lists, routes and joins follows a link and
   an address that come.
   """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Mesh}
-  alias NativeGossip.Test.{Elapsed, Lan}
+  alias NativeGossip.Test.Lan
   alias NativeGossip.Test.Network.Interface
 
   # In ms. None is due in this test: what connects is a heartbeat that the new interface brought forward.
   @interval 3_600_000
 
-  @of_any %{config: [], told: ["no interface but the loopback"]}
+  @of_any %{config: [], told: ["[loopback_only]"]}
 
   test "a node that started before its interface was up connects when the interface has a link and an address",
        %{network: network} do
     host = Lan.host(network, 2, up: false, address: false)
 
-    connects("interface up and addressed after the start", network, host, @of_any, fn ->
+    connects(network, host, @of_any, fn ->
       Interface.up(host)
       Interface.add_address(host)
     end)
@@ -27,10 +27,10 @@ defmodule NativeGossip.Network.LateInterfaceTest do
   test "an address in multicast_if that no interface has is told once, and used when it is there",
        %{network: network} do
     host = Lan.host(network, 2, address: false)
-    told = ["no interface has this address", host.address]
+    told = ["[interface_missing]", host.address]
     of_one = %{config: [multicast_if: host.address], told: told}
 
-    connects("address of multicast_if after the start", network, host, of_one, fn ->
+    connects(network, host, of_one, fn ->
       Interface.add_address(host)
     end)
   end
@@ -38,10 +38,10 @@ defmodule NativeGossip.Network.LateInterfaceTest do
   test "a node that started with an address but without a link or a route connects when both are there",
        %{network: network} do
     host = Lan.host(network, 2, up: false)
-    connects("interface up after the start", network, host, @of_any, fn -> Interface.up(host) end)
+    connects(network, host, @of_any, fn -> Interface.up(host) end)
   end
 
-  defp connects(what, network, host, %{config: config, told: told}, bring_up) do
+  defp connects(network, host, %{config: config, told: told}, bring_up) do
     [well] = Lan.beams(network, [1])
     Lan.join(well, heartbeat_interval: @interval)
     late = Lan.beam(host)
@@ -58,10 +58,8 @@ defmodule NativeGossip.Network.LateInterfaceTest do
     Await.until("the other host's burst is over", fn -> Lan.counters(well) end, &(&1.sent >= 4))
     assert Mesh.seen([well]) == %{well.name => []}
 
-    Elapsed.told("#{what}: connected", fn ->
-      bring_up.()
-      Mesh.await([well, late])
-    end)
+    bring_up.()
+    Mesh.await([well, late])
 
     # Whoever reads the log learns which interface it is.
     Await.until(

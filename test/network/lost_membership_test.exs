@@ -1,12 +1,12 @@
 defmodule NativeGossip.Network.LostMembershipTest do
   @moduledoc """
-  Proves what the simulation cannot: a membership that is gone gives no error, and a bridge that
+  A membership that is gone gives no error, and a bridge that
   forgot a member learns it from a join that is told again.
   """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Mesh, OsProcess}
-  alias NativeGossip.Test.{Elapsed, Lan, Requirement}
+  alias NativeGossip.Test.{Lan, Requirement}
   alias NativeGossip.Test.Faults.Membership
   alias NativeGossip.Test.Network.{Filter, Interface}
 
@@ -24,11 +24,11 @@ defmodule NativeGossip.Network.LostMembershipTest do
 
     assert Beam.call(struck, Membership, :leave, [@port, @group]) > 0
     refute OsProcess.joined?(struck.os_pid, @group)
-    joined_and_heard("membership ended by somebody else", struck, Elapsed.now())
+    joined_and_heard(struck)
 
     assert [warning, over] = told_since(struck, before)
-    assert warning =~ "cannot hear #{:inet.ntoa(@group)} on eth0"
-    assert over =~ "now able to hear #{:inet.ntoa(@group)} on eth0"
+    assert warning =~ ~r/^\[no_echo\] .* on eth0/
+    assert over =~ "cleared: [no_echo]"
   end
 
   test "a membership that went with an interface made again at once is joined again",
@@ -37,13 +37,13 @@ defmodule NativeGossip.Network.LostMembershipTest do
     before = Lan.lines(struck)
     Interface.replug(host)
 
-    joined_and_heard("interface made again with its index", struck, Elapsed.now())
+    joined_and_heard(struck)
 
     # Without an interface it joins the group on the loopback.
-    of_eth0 = &(&1 =~ ~r/(left|joined|hear) .* on eth0/)
+    of_eth0 = &(&1 =~ ~r/(left|joined|no_echo\]) .* on eth0/)
     lines = struck |> told_since(before) |> Enum.filter(of_eth0)
     # A scan saw it gone, or the echo was missing.
-    assert Enum.map(lines, &hd(String.split(&1))) in [~w(left joined), ~w(cannot now)]
+    assert Enum.map(lines, &hd(String.split(&1))) in [~w(left joined), ~w([no_echo] cleared:)]
   end
 
   @tag skip: Requirement.netns() || Requirement.bridge_groups()
@@ -58,17 +58,13 @@ defmodule NativeGossip.Network.LostMembershipTest do
     heard = fn -> Lan.counters(Enum.at(beams, 1)).accepted end
     Await.until("it has heard the other host", heard, &(&1 > 0))
 
-    # By then it has been forgotten for a while, which counts.
-    started = Elapsed.now()
     Filter.forget(host, group)
     assert OsProcess.joined?(Enum.at(beams, 1).os_pid, @group)
     before = Lan.counters(Enum.at(beams, 1))
 
-    Elapsed.told("membership forgotten by a switch: told again", fn ->
-      Await.until("told", fn -> Filter.snooped?(host, group) end, & &1)
-    end)
+    Await.until("told", fn -> Filter.snooped?(host, group) end, & &1)
 
-    hears(Enum.at(beams, 1), before, started, "membership forgotten by a switch")
+    hears(Enum.at(beams, 1), before)
   end
 
   defp joined(hosts) do
@@ -88,28 +84,24 @@ defmodule NativeGossip.Network.LostMembershipTest do
   # All that it has told of networks, when the last of it says that the group is heard by eth0 again. A heartbeat may
   # have been due while the interface was away: that it can be sent again is told last.
   defp told_since(struck, before) do
-    aside = ~r/^(connected|now able to send) to /
+    aside = ~r/^(connected|cleared: \[(send_by|loopback_only)\]) /
     news = fn -> Enum.reject(Lan.lines(struck) -- before, &(&1 =~ aside)) end
-    is_over = &(List.last(&1, "") =~ ~r/^(joined|now able to hear) .* on eth0/)
+    is_over = &(List.last(&1, "") =~ ~r/^(joined|cleared: \[no_echo\]) .* on eth0/)
     Await.until("it is said to be over", news, is_over)
   end
 
-  defp joined_and_heard(what, struck, started) do
-    Elapsed.told("#{what}: joined again", fn ->
-      joined? = fn -> OsProcess.joined?(struck.os_pid, @group, "eth0") end
-      Await.until("the group is joined again", joined?, & &1)
-    end)
+  defp joined_and_heard(struck) do
+    joined? = fn -> OsProcess.joined?(struck.os_pid, @group, "eth0") end
+    Await.until("the group is joined again", joined?, & &1)
 
-    hears(struck, Lan.counters(struck), started, what)
+    hears(struck, Lan.counters(struck))
   end
 
-  defp hears(struck, before, started, what) do
+  defp hears(struck, before) do
     Await.until(
       "it hears the other host",
       fn -> Lan.counters(struck) end,
       &(&1.accepted > before.accepted)
     )
-
-    Elapsed.tell("#{what}: hears another host", Elapsed.now() - started)
   end
 end

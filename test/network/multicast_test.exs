@@ -1,6 +1,6 @@
 defmodule NativeGossip.Network.MulticastTest do
   @moduledoc """
-  Proves what the simulation cannot: the kernel delivers the groups that were joined and no
+  The kernel delivers the groups that were joined and no
   others, whatever else is joined on the host.
   """
   use NativeGossip.Test.LanCase
@@ -66,5 +66,12 @@ defmodule NativeGossip.Network.MulticastTest do
 
     assert %{received: echo, echoed: echo, accepted: 0} = Lan.counters(alone)
     assert Mesh.seen([alone]) == %{alone.name => []}
+  end
+
+  test "with broadcast_only, hosts become a full mesh and join no group", %{network: network} do
+    beams = Lan.beams(network, 1..3)
+    Enum.each(beams, &Lan.join(&1, broadcast_only: true, multicast_addr: "10.77.0.255"))
+    Mesh.await(beams)
+    refute Enum.any?(beams, &OsProcess.joined?(&1.os_pid, @group))
   end
 end

@@ -1,12 +1,12 @@
 defmodule NativeGossip.Network.RouteTest do
   @moduledoc """
-  Proves what the simulation cannot: where the system says that it routes a group, and on how many
+  Where the system says that it routes a group, and on how many
   interfaces it lets a socket join.
   """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Mesh, Namespace}
-  alias NativeGossip.Test.{Elapsed, Lan}
+  alias NativeGossip.Test.Lan
   alias NativeGossip.Test.Network.Interface
 
   setup %{network: network} do
@@ -30,12 +30,12 @@ defmodule NativeGossip.Network.RouteTest do
     ])
 
     Await.until("tun0 is joined", fn -> memberships(travelling) end, &(&1 == ["eth0", "tun0"]))
-    meet_again(beams, "a VPN has taken the default route")
+    meet_again(beams)
     assert Lan.lines(travelling, :warning) == []
 
     Namespace.ip(host.enter, ["link del tun0"])
     Await.until("tun0 is left", fn -> memberships(travelling) end, &(&1 == ["eth0"]))
-    meet_again(beams, "the VPN has ended")
+    meet_again(beams)
     refute Enum.any?(Lan.lines(travelling, :info), &(&1 =~ "left 233.252.1.32 on eth0"))
   end
 
@@ -62,19 +62,20 @@ defmodule NativeGossip.Network.RouteTest do
     Lan.join(crowded, multicast_if: :all)
     Lan.join(List.last(beams), [])
 
-    Elapsed.told("25 interfaces, 20 memberships, that of the route last: full mesh", fn ->
-      Mesh.await(beams)
-    end)
+    Mesh.await(beams)
 
     assert memberships(crowded) == ["eth0" | Enum.take(bridges, 19)]
     [warning] = Lan.lines(crowded, :warning)
-    assert warning =~ "cannot join 233.252.1.32 on 5 of 25 interfaces, as br20 (172.17.19.1), "
+
+    assert warning =~
+             "can't join 233.252.1.32 on 5 of 25 interfaces, including br20 (172.17.19.1), "
+
     assert warning =~ "igmp_max_memberships"
   end
 
-  defp meet_again(beams, what) do
+  defp meet_again(beams) do
     Lan.disconnect(beams)
-    Elapsed.told("#{what}: connected again", fn -> Mesh.await(beams) end)
+    Mesh.await(beams)
     heard = fn -> Enum.map(beams, &Lan.counters(&1).accepted) end
     before = heard.()
 

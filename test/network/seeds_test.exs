@@ -1,13 +1,13 @@
 defmodule NativeGossip.Network.SeedsTest do
   @moduledoc """
-  Proves what the simulation cannot: unicast arrives where multicast does not, and the system's
+  Unicast arrives where multicast does not, and the system's
   resolver follows a name.
   """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Mesh}
   alias NativeGossip.Seeds
-  alias NativeGossip.Test.{Elapsed, Lan}
+  alias NativeGossip.Test.Lan
   alias NativeGossip.Test.Network.{Filter, Host}
 
   setup %{network: network} do
@@ -20,10 +20,8 @@ defmodule NativeGossip.Network.SeedsTest do
     beams = [first | others] = beams(hosts)
     deaf(others)
 
-    Elapsed.told("no multicast, two seeds at one node: full mesh", fn ->
-      Lan.join(first, seeds: ["10.77.0.2", "10.77.0.3"])
-      Mesh.await(beams)
-    end)
+    Lan.join(first, seeds: ["10.77.0.2", "10.77.0.3"])
+    Mesh.await(beams)
   end
 
   @tag :tmp_dir
@@ -33,18 +31,16 @@ defmodule NativeGossip.Network.SeedsTest do
     beams = [first, second, third] = beams([Host.with_hosts_file(host, file) | rest])
     deaf([second, third])
 
-    Elapsed.told("no multicast, a seed by its name: connected", fn ->
-      Lan.join(first, seeds: ["app.test"])
-      Mesh.await([first, second])
-    end)
+    Lan.join(first, seeds: ["app.test", "unknown.test"])
+    Mesh.await([first, second])
 
+    status = fn -> to_string(Beam.call(first, NativeGossip, :status, [:lan])) end
+    Await.until("the other name is a finding", status, &(&1 =~ "[seed_unresolved]"))
     assert Mesh.seen([third]) == %{third.name => []}
 
-    Elapsed.told("the seed's name has another address: connected", fn ->
-      lead(file, "10.77.0.3")
-      look_up(first)
-      Mesh.await(beams)
-    end)
+    lead(file, "10.77.0.3")
+    look_up(first)
+    Mesh.await(beams)
   end
 
   # As users' nodes do, they connect to whom their neighbours know.

@@ -1,6 +1,6 @@
 defmodule NativeGossip.Network.TrustRoadTest do
   @moduledoc """
-  Proves what the simulation cannot: real nodes, restarted one by one with another config, are one mesh after each
+  Real nodes, restarted one by one with another config, are one mesh after each
   restart, and nobody but the one that restarts is disconnected.
 
   With the real libcluster the cluster has stock nodes at first, else nodes without a secret; a witness reads each
@@ -9,7 +9,7 @@ defmodule NativeGossip.Network.TrustRoadTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Encounters, Mesh}
-  alias NativeGossip.Test.{Elapsed, Lan, Witness}
+  alias NativeGossip.Test.{Lan, Witness}
 
   @secret "a secret for the whole road"
   @old "the old secret of three nodes"
@@ -35,18 +35,18 @@ defmodule NativeGossip.Network.TrustRoadTest do
     required = [authentication: :required] ++ signed
     sealed = [secret: @secret, authentication: :required]
 
-    beams = walk(hosts, beams, {ours, signed}, "signed")
+    beams = walk(hosts, beams, {ours, signed})
     await_readiness(beams, %{unsigned: 0, signed: [2]})
     # No packet that a stock node does not read, while there was one.
     assert Enum.all?(seen(witness), fn {{stock_reads?, _, _}, _} -> stock_reads? end)
 
-    beams = walk(hosts, beams, {ours, required}, "required")
+    beams = walk(hosts, beams, {ours, required})
 
     assert Enum.all?(seen(witness), fn {{stock_reads?, form, by}, _} ->
              {stock_reads?, form, by} == {true, :plain, 0}
            end)
 
-    beams = walk(hosts, beams, {ours, sealed}, "sealed")
+    beams = walk(hosts, beams, {ours, sealed})
     await_readiness(beams, %{unsigned: 0, signed: [2]})
     _ = seen(witness)
     Await.until("they send", fn -> seen(witness) end, &(map_size(&1) > 0))
@@ -59,19 +59,17 @@ defmodule NativeGossip.Network.TrustRoadTest do
     beams = hosts |> Enum.map(&start({&1, config.([@old])})) |> Map.new()
     Mesh.await(Map.values(beams))
 
-    beams = walk(hosts, beams, config.([@old, @new]), "old, new")
+    beams = walk(hosts, beams, config.([@old, @new]))
     await_readiness(beams, %{unsigned: 0, signed: [2, 0]})
-    beams = walk(hosts, beams, config.([@new, @old]), "new, old")
+    beams = walk(hosts, beams, config.([@new, @old]))
     await_readiness(beams, %{unsigned: 0, signed: [2, 0]})
-    beams = walk(hosts, beams, config.([@new]), "new")
+    beams = walk(hosts, beams, config.([@new]))
     await_readiness(beams, %{unsigned: 0, signed: [2]})
   end
 
   # One after the other is stopped and started again; after each they are one mesh.
-  defp walk(hosts, beams, what, name) do
-    Elapsed.told("#{length(hosts)} nodes are #{name}", fn ->
-      Enum.reduce(hosts, beams, fn host, beams -> restart(host, beams, what) end)
-    end)
+  defp walk(hosts, beams, what) do
+    Enum.reduce(hosts, beams, fn host, beams -> restart(host, beams, what) end)
   end
 
   defp restart(host, beams, what) do

@@ -1,12 +1,12 @@
 defmodule NativeGossip.Network.TwoNetworksTest do
   @moduledoc """
-  Proves what the simulation cannot: the system sends each heartbeat by the interface that it is
+  The system sends each heartbeat by the interface that it is
   meant for, and hears the group on each on which it was joined.
   """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Mesh}
-  alias NativeGossip.Test.{Elapsed, Lan, Requirement}
+  alias NativeGossip.Test.{Lan, Requirement}
   alias NativeGossip.Test.Network.Interface
 
   # n1 is on both LANs, n2 on the first and n3 on the second.
@@ -30,9 +30,7 @@ defmodule NativeGossip.Network.TwoNetworksTest do
     test "a host joins on #{form}: the nodes of both its networks", %{beams: [n1, n2, n3] = beams} do
       Lan.join(n1, multicast_if: unquote(multicast_if))
 
-      Elapsed.told("#{inspect(unquote(multicast_if))}: nodes of both networks connected", fn ->
-        await(beams, %{n1.name => [n2.name, n3.name], n2.name => [n1.name], n3.name => [n1.name]})
-      end)
+      await(beams, %{n1.name => [n2.name, n3.name], n2.name => [n1.name], n3.name => [n1.name]})
 
       for beam <- [n2, n3] do
         Await.until("n1 is heard too", fn -> Lan.counters(beam) end, &(&1.accepted >= 5))
@@ -44,9 +42,7 @@ defmodule NativeGossip.Network.TwoNetworksTest do
        %{beams: [n1, n2, n3] = beams} do
     Lan.join(n1, multicast_if: "eth1")
 
-    Elapsed.told("\"eth1\": the node of that network connected", fn ->
-      await(beams, %{n1.name => [n3.name], n2.name => [], n3.name => [n1.name]})
-    end)
+    await(beams, %{n1.name => [n3.name], n2.name => [], n3.name => [n1.name]})
 
     # The time for many heartbeats on either network.
     for beam <- [n1, n2] do
@@ -90,11 +86,9 @@ defmodule NativeGossip.Network.TwoNetworksTest do
     Await.until("n2 has sent", fn -> Lan.counters(n2) end, &(&1.sent >= 60))
     assert Mesh.seen([n1]) == %{n1.name => []}
 
-    Elapsed.told("\"eth1\" plugged in after the start: connected", fn ->
-      Interface.plug(hub, 1)
+    Interface.plug(hub, 1)
 
-      await(beams, %{n1.name => [n3.name], n2.name => [], n3.name => [n1.name]})
-    end)
+    await(beams, %{n1.name => [n3.name], n2.name => [], n3.name => [n1.name]})
 
     # While it is made, the log may also say that it is down.
     assert Enum.count(reports.(), &(&1 == report)) == 1

@@ -18,16 +18,6 @@ defmodule NativeGossip.Status.AskTest do
       assert [%{topology: :lan}, %{topology: :wan}] = NativeGossip.status()
     end
 
-    test "to one that doesn't run raises with those that do", %{port: port} do
-      start(port)
-
-      for call <- [&NativeGossip.status/1, &NativeGossip.peers/1] do
-        assert_raise ArgumentError, ~r/:lann is not a topology.*Those that run are: :lan\./, fn ->
-          call.(:lann)
-        end
-      end
-    end
-
     # A topology whose loop isn't served.
     defp unserved do
       test = self()
@@ -38,7 +28,11 @@ defmodule NativeGossip.Status.AskTest do
         loop = spawn_link(fn -> Process.sleep(:infinity) end)
 
         _ =
-          NativeGossip.Topologies.register(:unserved, %{native: native, loop: loop, prober: nil})
+          NativeGossip.Topologies.register(:unserved, options, %{
+            native: native,
+            loop: loop,
+            prober: nil
+          })
 
         send(test, {:loop, loop})
         Process.sleep(:infinity)
@@ -62,7 +56,7 @@ defmodule NativeGossip.Status.AskTest do
       Await.until("it is asked", questions, &(&1 == {:message_queue_len, 1}))
       Process.exit(loop, :shutdown)
       assert {%ArgumentError{message: message}, {:messages, []}} = Task.await(asking)
-      assert message =~ "topology :unserved stopped while it was asked"
+      assert message =~ "topology :unserved has stopped"
     end
 
     test "that isn't answered raises after 5 s, and leaves no message" do
@@ -70,9 +64,9 @@ defmodule NativeGossip.Status.AskTest do
       error = catch_error(NativeGossip.status(:unserved))
 
       assert Exception.message(error) =~
-               "did not answer within 5 s: its loop waits for a dirty IO"
+               "didn't answer within 5.0 s"
 
-      {:messages, [{:"$gen_call", from, :status}]} = Process.info(loop, :messages)
+      {:messages, [{:"$gen_call", from, :snapshot}]} = Process.info(loop, :messages)
       GenServer.reply(from, %{})
       refute_received _
     end
@@ -87,7 +81,7 @@ defmodule NativeGossip.Status.AskTest do
       on_exit(fn -> :telemetry.detach(test) end)
       start(port)
       assert_receive {:asked, %RuntimeError{message: message}}
-      assert message =~ "was asked by its own loop"
+      assert message =~ "its own telemetry handler"
     end
 
     test "is answered beside many others, and heartbeats go on", %{port: port} do

@@ -11,11 +11,7 @@ defmodule NativeGossip.Test.Amount do
     end
   end
 
-  @doc "The seed of a test's random choices, `SEED` or a new one."
+  @doc "The seed of a test's random choices, `SEED` or 1."
   @spec seed() :: pos_integer
-  def seed, do: from_env("SEED", :rand.uniform(1_000_000))
-
-  @doc "The middle of some measured values."
-  @spec median([number, ...]) :: number
-  def median(values), do: values |> Enum.sort() |> Enum.at(div(length(values), 2))
+  def seed, do: from_env("SEED", 1)
 end

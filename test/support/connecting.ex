@@ -15,7 +15,7 @@ defmodule NativeGossip.Test.Connecting do
   end
 
   @doc "Waits until a probe names this cause."
-  @spec await_cause(Beam.t(), Beam.t(), Probe.Cause.t()) :: Probe.Cause.t()
+  @spec await_cause(Beam.t(), Beam.t(), atom) :: atom
   def await_cause(beam, other, cause) do
     probe = fn -> Beam.call(beam, Probe, :run, [other.name]).cause end
     Await.until("the cause is #{cause}", probe, &(&1 == cause))

@@ -7,7 +7,7 @@ defmodule NativeGossip.Test.Judge do
 
   Each test is given `%{port: port, socket: socket}`. The heartbeats are made by
   `NativeGossip.Test.SignedHeartbeat`, which knows nothing of the code under test. A connection attempt tells
-  the test, `{:connect, node}`.
+  the test, `{:connect, node}`, and so does the log, `{:line, level, text}`.
   """
 
   alias NativeGossip.Dev.{Await, Inside}
@@ -36,17 +36,20 @@ defmodule NativeGossip.Test.Judge do
 
       setup_all do
         :ok = NativeGossip.Dev.Inside.become(:"ours@127.0.0.1")
+        Node.set_cookie(:not_generated_by_erlang)
         on_exit(&:net_kernel.stop/0)
       end
 
       setup do
+        :ok = NativeGossip.Dev.LogLines.attach(self(), prefix: "[libcluster:lan] ")
+        on_exit(&NativeGossip.Dev.LogLines.detach/0)
         {:ok, socket} = :gen_udp.open(0, [:binary])
         %{port: NativeGossip.Dev.FreePort.udp(), socket: socket}
       end
 
       # Starts the strategy with these options, and waits until it hears. A secret of nil is none.
-      def start(port, options \\ []) do
-        start_supervised!({Cluster.Supervisor, topologies(port, options, self())})
+      def start(port, options \\ [], spec \\ []) do
+        start_supervised!({Cluster.Supervisor, topologies(port, options, spec)})
         hearing()
       end
 
@@ -84,11 +87,18 @@ defmodule NativeGossip.Test.Judge do
   def secret, do: @secret
 
   @doc "What `Cluster.Supervisor` is started with."
-  @spec topologies(:inet.port_number(), keyword, pid) :: [keyword]
-  def topologies(port, options, test) do
+  @spec topologies(:inet.port_number(), keyword, keyword) :: [keyword]
+  def topologies(port, options, spec) do
     options = Keyword.merge([secret: @secret, heartbeat_interval: 200], options)
     options = if options[:secret], do: options, else: Keyword.delete(options, :secret)
-    spec = Topology.spec(port, options, connect: {Topology, :tell, [test, true]})
+
+    spec =
+      Topology.spec(
+        port,
+        options,
+        Keyword.put_new(spec, :connect, {Topology, :tell, [self(), true]})
+      )
+
     [[lan: spec], [name: Inside]]
   end
 

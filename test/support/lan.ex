@@ -64,15 +64,10 @@ defmodule NativeGossip.Test.Lan do
   def stock_or_ours,
     do: if(Requirement.real_libcluster(), do: NativeGossip.Strategy, else: stock())
 
-  @doc "The strategies that a run compares, each with its name; the stock one where it is there."
-  @spec strategies :: [{String.t(), module}]
-  def strategies do
-    ours = [{"ours", NativeGossip.Strategy}]
-
-    if Requirement.real_libcluster(),
-      do: ours,
-      else: ours ++ [{"the stock strategy", stock()}]
-  end
+  @doc "Runs the doctor in the node."
+  @spec doctor(Beam.t(), keyword) :: NativeGossip.Doctor.Report.t()
+  def doctor(beam, options \\ []),
+    do: Beam.call(beam, NativeGossip.Doctor, :run, [options ++ [seconds: 1]])
 
   @doc "Heartbeats of `sender` that the node has logged, where libcluster's `debug` flag is set."
   @spec logged(Beam.t(), node) :: non_neg_integer

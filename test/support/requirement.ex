@@ -9,14 +9,7 @@ defmodule NativeGossip.Test.Requirement do
   @spec netns :: String.t() | nil
   def netns, do: unmet("network namespaces need root", ~w(nsenter ip bridge), ["true"])
 
-  @doc "A packet filter that loses packets by chance, tried in a namespace of its own."
-  @spec lossy_filter :: String.t() | nil
-  def lossy_filter do
-    rule = "add table inet t; add chain inet t c; add rule inet t c numgen random mod 2 < 1 drop"
-    unmet("losing packets needs nft and its numgen", ["nft"], ["nft", rule])
-  end
-
-  @doc "A packet filter that refuses connections, tried in the same way."
+  @doc "A packet filter, tried in a namespace of its own."
   @spec refusing_filter :: String.t() | nil
   def refusing_filter do
     chain = "add chain inet t c { type filter hook input priority 0; }"
@@ -55,10 +48,6 @@ defmodule NativeGossip.Test.Requirement do
     hear = "hear, on Linux, what other sockets of the host have joined, too"
     unmet_by_portable(hear) || unmet_by_emulator(hear)
   end
-
-  @doc "Sockets that are told by which interface a packet came."
-  @spec interfaces_told :: String.t() | nil
-  def interfaces_told, do: unmet_by_portable("are not told by which interface a packet came")
 
   @doc "Sockets that are told which hosts cannot be reached."
   @spec losses_told :: String.t() | nil

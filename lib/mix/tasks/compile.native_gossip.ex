@@ -1,7 +1,6 @@
 defmodule Mix.Tasks.Compile.NativeGossip do
   @moduledoc """
-  Puts the library that is written in Rust where `NativeGossip.Native` loads it: into `priv/native` of the application in
-  `_build`, from which releases are made.
+  Installs the Rust library in the application's `priv/native`. `mix compile` runs this for you.
 
   The package contains libraries for common systems. Cargo builds one from source in a checkout, for another system, or if
   `NATIVE_GOSSIP_BUILD=1` is set.
@@ -10,19 +9,15 @@ defmodule Mix.Tasks.Compile.NativeGossip do
   """
   use Mix.Task.Compiler
 
-  alias Mix.NativeGossip.{Appup, Cargo, Precompiled}
+  alias Mix.NativeGossip.Library
 
   @impl true
   def run(_args) do
-    :ok = Appup.install()
+    appup = NativeGossip.Upgrade.appup(Mix.Project.config()[:version])
+    _ = install(Path.join(Mix.Project.compile_path(), "native_gossip.appup"), appup)
 
-    library =
-      case find() do
-        {:ok, library} -> library
-        {:error, why} -> build(why)
-      end
-
-    {install(library), []}
+    # Only the first build shows its progress: later ones mostly have nothing to do.
+    {install(path(), Library.fetch!(quiet: File.exists?(path()))), []}
   end
 
   @impl true
@@ -31,29 +26,15 @@ defmodule Mix.Tasks.Compile.NativeGossip do
     :ok
   end
 
-  defp find do
-    if System.get_env("NATIVE_GOSSIP_BUILD") == "1",
-      do: {:error, "NATIVE_GOSSIP_BUILD is set."},
-      else: Precompiled.fetch()
-  end
-
-  defp build(why) do
-    # Only the first build shows its progress: later ones mostly have nothing to do.
-    case Cargo.build(quiet: File.exists?(path())) do
-      {:ok, library} -> File.read!(library)
-      {:error, problem} -> Mix.raise("#{why}\n#{problem}")
-    end
-  end
-
-  defp install(library) do
-    if File.read(path()) == {:ok, library} do
+  defp install(path, contents) do
+    if File.read(path) == {:ok, contents} do
       :noop
     else
       # A running VM may have mapped the old file, which survives a rename but not a write.
-      new = "#{path()}.#{System.pid()}"
-      File.mkdir_p!(Path.dirname(path()))
-      File.write!(new, library)
-      File.rename!(new, path())
+      new = "#{path}.#{System.pid()}"
+      File.mkdir_p!(Path.dirname(path))
+      File.write!(new, contents)
+      File.rename!(new, path)
       :ok
     end
   end

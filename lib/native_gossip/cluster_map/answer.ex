@@ -1,205 +1,125 @@
 defmodule NativeGossip.ClusterMap.Answer do
-  @moduledoc """
-  What a node tells of a topology when another one makes a map: whom it hears, and to whom it is connected.
+  @moduledoc false
+  # One node's contribution to a map. Other versions call `give/1` and read its result, so it contains only maps, lists,
+  # strings and numbers. A reader ignores unknown keys, and treats a value of the wrong type as missing.
 
-  It crosses the cluster as maps of strings and numbers, so that nodes with other versions of native_gossip can
-  read it: a reader ignores what it does not know, and `read/1` makes nil of what is not there or is of another type.
-  """
+  alias NativeGossip.{Diagnosis, Finding, Peer, Status, Topologies, Words}
 
-  alias NativeGossip.{Events, Peer, Status}
+  # The asking node holds the answers of the whole cluster in memory.
+  @max_items 1_024
+  @max_text 600
 
-  # The answers of a whole cluster are in the memory of the one that asks: those heard last are told.
-  @max_peers 1_024
-
-  # In ms. What was refused longer ago need not be so now.
-  @recent 60_000
-
-  # As many as fit on a screen, each with the length of a line or two.
-  @max_faults 16
-  @max_text 300
-
-  @peer_fields [
-    :name,
-    :state,
-    :cause,
-    :failures,
-    :address,
-    :interface,
-    :heard_ms,
-    :heartbeat_form,
-    :loss,
-    :received,
-    :missing,
-    :clock_ms
+  @link [
+    name: :string,
+    state: :string,
+    cause: :string,
+    failures: :integer,
+    address: :string,
+    interface: :string,
+    heard_ms: :integer,
+    heartbeat_form: :string,
+    loss: :number,
+    received: :integer,
+    missing: :integer,
+    clock_ms: :integer
   ]
 
-  @typedoc "A peer as one node hears it. `NativeGossip.Peer` has the fields."
-  @type link :: %{
-          name: String.t(),
-          state: String.t() | nil,
-          cause: String.t() | nil,
-          failures: non_neg_integer | nil,
-          address: String.t() | nil,
-          interface: String.t() | nil,
-          heard_ms: non_neg_integer | nil,
-          heartbeat_form: String.t() | nil,
-          loss: number | nil,
-          received: non_neg_integer | nil,
-          missing: non_neg_integer | nil,
-          clock_ms: integer | nil
-        }
+  @finding [seen: :string, code: :code, level: :level, nodes: {:list, :string}, fix: :string]
 
-  @typedoc """
-  An answer that was read. `hidden` are those to whom it is connected as to consoles and tools; `runs` is whether the topology runs there, `failure` why its peers are not known, and
-  `omitted` how many peers it has beside those that it tells.
-  """
-  @type t :: %{
-          version: String.t() | nil,
-          runs: boolean,
-          topologies: [String.t()],
-          connected: [String.t()],
-          hidden: [String.t()],
-          draining: boolean,
-          interval_ms: non_neg_integer | nil,
-          faults: [String.t()],
-          refused: [String.t()],
-          hears: [link],
-          omitted: non_neg_integer,
-          failure: String.t() | nil
-        }
+  @answer [
+    version: :string,
+    runs: :boolean,
+    failure: :string,
+    topologies: {:list, :string},
+    connected: {:list, :string},
+    hidden: {:list, :string},
+    draining: :boolean,
+    interval_ms: :integer,
+    faults: {:list, :string},
+    refused: {:list, :string},
+    hears: {:list, @link},
+    omitted: :count,
+    findings: {:optional, {:list, @finding}}
+  ]
 
-  @typedoc "An answer as it is sent: the keys are words of four letters and more."
-  @type given :: %{optional(<<_::32, _::_*8>>) => term}
+  @codes Map.new(Finding.Table.codes(:all), &{"#{&1}", &1})
 
-  @doc """
-  The answer of this node. Called by another one, by `:erpc`.
-  """
-  @spec give(topology :: term) :: given
+  @spec give(topology :: term) :: map
   def give(topology) do
-    topologies = NativeGossip.topologies()
-    strategies = for {^topology, strategy} <- topologies, do: strategy
+    entries = Topologies.all()
+    snapshots = for %{topology: ^topology} = entry <- entries, do: Topologies.snapshot!(entry)
+    {statuses, peers} = Enum.unzip(snapshots)
 
-    basis = %{
-      "version" => version(),
-      "topologies" =>
-        topologies |> Enum.map(fn {name, _} -> topology_name(name) end) |> Enum.uniq(),
-      "runs" => strategies != [],
-      "connected" => Enum.map(Node.list(), &Atom.to_string/1),
-      "hidden" => Enum.map(Node.list(:hidden), &Atom.to_string/1)
-    }
+    # Two supervisors may run the same topology.
+    peers = peers |> Enum.concat() |> Enum.sort_by(& &1.heard_ms) |> Enum.uniq_by(& &1.name)
+    {peers, omitted} = Enum.split(peers, @max_items)
+    findings = Enum.flat_map(statuses, & &1.findings)
 
-    Map.merge(basis, told(strategies))
+    write(@answer, %{
+      version: Application.spec(:native_gossip, :vsn),
+      runs: statuses != [],
+      topologies: entries |> Enum.map(&Words.topology(&1.topology)) |> Enum.uniq(),
+      connected: Node.list(),
+      hidden: Node.list(:hidden),
+      draining: Enum.any?(statuses, & &1.draining),
+      interval_ms: statuses |> Enum.map(& &1.interval_ms) |> Enum.max(fn -> nil end),
+      faults: Enum.filter(findings, & &1.facts[:fault]),
+      refused: Enum.flat_map(statuses, &refused/1),
+      hears: Enum.map(peers, &Peer.to_map/1),
+      omitted: length(omitted),
+      findings: findings
+    })
   end
 
-  # Where two supervisors run topologies of one name, a node is heard that one of them hears.
-  defp told(strategies) do
-    statuses = Enum.map(strategies, &NativeGossip.status/1)
-    peers = strategies |> Enum.flat_map(&NativeGossip.peers/1) |> Enum.sort_by(& &1.heard_ms)
-    peers = Enum.uniq_by(peers, & &1.name)
-    {told, omitted} = Enum.split(peers, @max_peers)
-
-    %{
-      "draining" => statuses != [] and Enum.all?(statuses, & &1.draining),
-      "interval_ms" => statuses |> Enum.map(& &1.interval_ms) |> Enum.max(fn -> nil end),
-      "faults" => for(%{faults: faults} <- statuses, fault <- faults, do: fault(fault)),
-      "refused" => Enum.flat_map(statuses, &refused/1),
-      "hears" => Enum.map(told, &peer/1),
-      "omitted" => length(omitted)
-    }
-  rescue
-    # It stops, or its loop does not answer.
-    error in [ArgumentError, RuntimeError] -> %{"failure" => Exception.message(error)}
-  end
-
-  # Questions of doctors are no fault.
   defp refused(status) do
-    lately = for {cause, %{ms: ms}} <- status.last_refused, ms <= @recent, do: cause
-    Status.Text.refused(status, Enum.sort(lately -- [:doctor]))
+    for {cause, last} <- Enum.sort(status.last_refused),
+        cause != :doctor and Diagnosis.recent?(last.ms, status.interval_ms),
+        do: Status.refusal({cause, last}, status)
   end
 
-  defp fault(fault), do: fault |> Events.Fault.raised() |> text()
+  defp write({:optional, type}, value), do: write(type, value)
+  defp write({:list, type}, values), do: Enum.map(values, &write(type, &1))
+  defp write(type, value) when type in [:string, :code, :level], do: to_string(value)
+  defp write(type, value) when is_atom(type), do: value
 
-  defp peer(peer) do
-    peer = Peer.to_map(peer)
-
-    for field <- @peer_fields, value = Map.get(peer, field), value != nil, into: %{} do
-      {Atom.to_string(field), if(is_number(value), do: value, else: word(value))}
-    end
+  defp write(fields, record) do
+    for {field, type} <- fields,
+        Map.get(record, field) != nil,
+        into: %{},
+        do: {"#{field}", write(type, Map.get(record, field))}
   end
 
-  defp word(text) when is_binary(text), do: text
-  defp word(atom) when is_atom(atom), do: Atom.to_string(atom)
-  defp word(other), do: inspect(other)
+  @doc "Reads the answer of any version. `findings` is nil if that version has none."
+  @spec read(term) :: map
+  def read(%{} = answer), do: record(@answer, answer)
+  def read(_other), do: read(%{"failure" => "its answer is unreadable"})
 
-  @doc "The name of a topology as text."
-  @spec topology_name(term) :: String.t()
-  def topology_name(topology) when is_atom(topology), do: Atom.to_string(topology)
-  def topology_name(topology), do: inspect(topology)
+  defp record(fields, given),
+    do: Map.new(fields, fn {field, type} -> {field, cast(type, Map.get(given, "#{field}"))} end)
 
-  defp version do
-    case :application.get_key(:native_gossip, :vsn) do
-      {:ok, version} -> to_string(version)
-      :undefined -> nil
-    end
+  defp cast(:boolean, given), do: given == true
+
+  defp cast(:string, given) when byte_size(given) > @max_text,
+    do: String.slice(given, 0, @max_text)
+
+  defp cast(:string, given) when is_binary(given), do: given
+  defp cast(:integer, given) when is_integer(given), do: given
+  defp cast(:number, given) when is_number(given), do: given
+  defp cast(:count, given), do: cast(:integer, given) || 0
+  defp cast(:code, given), do: Map.get(@codes, given, :fault)
+  defp cast(:level, given), do: if(given == "info", do: :info, else: :warning)
+  defp cast({:optional, type}, given), do: given && cast(type, given)
+
+  defp cast({:list, type}, given) do
+    items = if is_list(given) and not List.improper?(given), do: given, else: []
+    for item <- Enum.take(items, @max_items), value = cast(type, item), do: value
   end
 
-  @doc """
-  An answer as this version knows it, whatever came.
-
-      iex> answer = NativeGossip.ClusterMap.Answer.read(%{"runs" => true, "hears" => [%{"name" => "b@h", "loss" => 2.5}, 7]})
-      iex> {answer.runs, answer.connected, Enum.map(answer.hears, &{&1.name, &1.loss, &1.heard_ms})}
-      {true, [], [{"b@h", 2.5, nil}]}
-  """
-  @spec read(term) :: t
-  def read(answer) when is_map(answer) do
-    hears =
-      for %{"name" => name} = peer when is_binary(name) <- list(answer["hears"]), do: link(peer)
-
-    %{
-      version: string(answer["version"]),
-      runs: answer["runs"] == true,
-      topologies: strings(answer["topologies"]),
-      connected: strings(answer["connected"]),
-      hidden: strings(answer["hidden"]),
-      draining: answer["draining"] == true,
-      interval_ms: count(answer["interval_ms"]),
-      faults: sentences(answer["faults"]),
-      refused: sentences(answer["refused"]),
-      hears: hears |> Enum.uniq_by(& &1.name) |> Enum.take(@max_peers),
-      omitted: count(answer["omitted"]) || 0,
-      failure: if(failure = string(answer["failure"]), do: text(failure))
-    }
+  # A record needs its first field.
+  defp cast([{required, _type} | _] = fields, %{} = given) do
+    record = record(fields, given)
+    record[required] && record
   end
 
-  def read(_other), do: read(%{"failure" => "its answer cannot be read"})
-
-  defp sentences(list), do: list |> strings() |> Enum.take(@max_faults) |> Enum.map(&text/1)
-
-  defp link(peer) do
-    %{
-      name: peer["name"],
-      state: string(peer["state"]),
-      cause: string(peer["cause"]),
-      failures: count(peer["failures"]),
-      address: string(peer["address"]),
-      interface: string(peer["interface"]),
-      heard_ms: count(peer["heard_ms"]),
-      heartbeat_form: string(peer["heartbeat_form"]),
-      loss: number(peer["loss"]),
-      received: count(peer["received"]),
-      missing: count(peer["missing"]),
-      clock_ms: if(is_integer(peer["clock_ms"]), do: peer["clock_ms"])
-    }
-  end
-
-  defp list(list) when is_list(list), do: if(List.improper?(list), do: [], else: list)
-  defp list(_other), do: []
-
-  defp strings(list), do: list |> list() |> Enum.filter(&is_binary/1)
-
-  defp string(text), do: if(is_binary(text), do: text)
-  defp count(number), do: if(is_integer(number) and number >= 0, do: number)
-  defp number(number), do: if(is_number(number) and number >= 0, do: number)
-
-  defp text(text), do: String.slice(text, 0, @max_text)
+  defp cast(_type, _other), do: nil
 end

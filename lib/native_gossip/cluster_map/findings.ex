@@ -1,247 +1,160 @@
 defmodule NativeGossip.ClusterMap.Findings do
-  @moduledoc """
-  What of a map is not as it should be, in sentences.
+  @moduledoc false
+  # Compares what the nodes of a map hear, and merges the findings that they report themselves.
 
-  | kind | what it means |
-  |---|---|
-  | `:no_answer`, `:failed` | a connected node did not say whom it hears |
-  | `:hears_nobody`, `:heard_by_nobody` | a node, among three or more |
-  | `:one_way` | one of two nodes hears the other, and is not heard |
-  | `:not_heard` | a node does not hear one that another node hears; whom that one hears is not known |
-  | `:apart` | two nodes do not hear each other |
-  | `:lossy` | at least 5 % of 20 heartbeats or more did not come, of a link, of most links of a node, or of most of all |
-  | `:not_connected` | a node is heard, and not connected |
-  | `:half_connected` | one of two nodes says that they are connected, the other one that they are not |
-  | `:fault` | what a node says does not work on it |
-  | `:stock_or_none`, `:older`, `:no_topology` | why it is not known whom a node hears: a note |
-  | `:not_asked` | a node is heard by others or connected to them, and not connected to the one that asked |
-  | `:refuses` | what a node refused within the last minute: a note |
-  | `:alone` | there is no other node: a note |
-  | `:gone` | nodes that nobody hears any more: a note |
+  alias NativeGossip.{ClusterMap, Diagnosis, Finding, Words}
+
+  @leaving ["leaving", "left"]
+
+  @typedoc """
+  How one node sees another. It is `:deaf` to a node that is known to send, while a `:silent` one may not send at all.
+  `connected` is nil if neither node said.
   """
+  @type pair :: %{
+          from: String.t(),
+          to: String.t(),
+          hearing: :self | :heard | :deaf | :silent | :unknown,
+          link: map | nil,
+          connected: boolean | nil
+        }
 
-  import NativeGossip.Events.Words, only: [span: 1]
-  import NativeGossip.ClusterMap.Words
+  @doc "How the nodes in `rows` see those in `columns`."
+  @spec matrix(ClusterMap.t(), [ClusterMap.node_map()], [ClusterMap.node_map()]) :: [[pair]]
+  def matrix(map, rows, columns) do
+    sending = sending(map.nodes)
+    connections = Map.new(map.nodes, &{&1.name, &1.connected && MapSet.new(&1.connected)})
 
-  alias NativeGossip.ClusterMap
-  alias NativeGossip.ClusterMap.{Connections, Losses, Pairs}
-
-  @notes [:stock_or_none, :older, :no_topology, :refuses, :alone, :gone]
-
-  @type kind ::
-          :no_answer
-          | :failed
-          | :hears_nobody
-          | :heard_by_nobody
-          | :one_way
-          | :not_heard
-          | :apart
-          | :lossy
-          | :not_connected
-          | :half_connected
-          | :fault
-          | :not_asked
-          | :stock_or_none
-          | :older
-          | :no_topology
-          | :refuses
-          | :alone
-          | :gone
-
-  @type t :: %{kind: kind, nodes: [String.t(), ...], sentence: String.t(), note: boolean}
-
-  @doc "The findings of a map, the surest first, and notes behind them."
-  @spec of(ClusterMap.t()) :: [t]
-  def of(map) do
-    pairs = Pairs.new(map)
-    nodes = Enum.reject(map.nodes, &(&1.status == :gone))
-
-    drawn =
-      for a <- nodes, a.hears, b <- nodes, a.name != b.name, do: {a, b, Pairs.pair(pairs, a, b)}
-
-    deaf = for {a, b, %{hearing: :deaf} = pair} <- drawn, do: {a, b, pair}
-    {nobody, deaf} = nobody(nodes, deaf, pairs)
-    missing = Connections.missing(drawn)
-    told = Enum.flat_map(missing, &elem(&1, 0))
-
-    List.flatten([
-      Enum.map(nodes, &answer(&1, map)),
-      nobody,
-      deaf(deaf, drawn),
-      findings(:lossy, Losses.sentences(drawn)),
-      findings(:not_connected, missing),
-      findings(:half_connected, Connections.halves(nodes, pairs)),
-      Enum.map(nodes, &faults/1),
-      findings(:not_asked, Connections.unasked(nodes, drawn, map.node, told)),
-      Enum.map(nodes, &note/1),
-      Enum.map(nodes, &refused/1),
-      alone(nodes),
-      gone(map)
-    ])
-  end
-
-  defp findings(kind, told),
-    do: for({nodes, sentence} <- told, do: finding(kind, nodes, sentence))
-
-  defp finding(kind, nodes, sentence),
-    do: %{kind: kind, nodes: nodes, sentence: sentence, note: kind in @notes}
-
-  defp answer(%{status: :no_answer, reason: nil} = node, map) do
-    sentence =
-      "#{name(node.name)} is connected and did not answer within #{span(map.timeout_ms)}: it hangs, is stopped or " <>
-        "overloaded, or its network is cut off"
-
-    finding(:no_answer, [node.name], sentence)
-  end
-
-  defp answer(%{status: :no_answer, reason: reason} = node, _map),
-    do: finding(:no_answer, [node.name], "#{name(node.name)} did not answer: #{text(reason)}")
-
-  defp answer(%{status: :failed} = node, _map) do
-    reason = text(node.reason || "it gave no reason")
-    finding(:failed, [node.name], "#{name(node.name)} could not say whom it hears: #{reason}")
-  end
-
-  defp answer(_node, _map), do: []
-
-  # Of a node that hears nobody the pairs say no more.
-  defp nobody(nodes, deaf, pairs) do
-    speaking = for node <- nodes, node.name in pairs.speaking, do: node.name
-    listening = for node <- nodes, node.hears, do: node.name
-    mutes = all(deaf, fn {_a, b, _} -> b.name end, listening)
-    deafs = all(deaf, fn {a, _b, _} -> a.name end, speaking)
-    # Of one that alone says whom it hears, nobody knows whether it is heard.
-    deafs = if length(listening) == 1, do: [], else: deafs
-
-    findings =
-      for name <- Enum.uniq(deafs ++ mutes) do
-        case {name in deafs, name in mutes} do
-          {true, true} ->
-            finding(:hears_nobody, [name], "#{name(name)} hears nobody, and nobody hears it")
-
-          {true, false} ->
-            finding(:hears_nobody, [name], "#{name(name)} hears nobody, and is heard by others")
-
-          {false, true} ->
-            finding(:heard_by_nobody, [name], "nobody hears #{name(name)}, and it hears others")
-        end
+    for a <- rows do
+      for %{name: b} <- columns do
+        connected = connected?(connections, a.name, b)
+        hearing = hearing(a, b, sending)
+        %{from: a.name, to: b, hearing: hearing, link: a.hears[b], connected: connected}
       end
-
-    {findings, Enum.reject(deaf, fn {a, b, _} -> a.name in deafs or b.name in mutes end)}
+    end
   end
 
-  # Those who are deaf to all others, or not heard by all: two of them at least.
-  defp all(deaf, whose, others) do
-    for {name, count} <- deaf |> Enum.frequencies_by(whose) |> Enum.sort(),
-        length(List.delete(others, name)) == count,
-        count >= 2,
+  defp sending(nodes) do
+    links = for node <- nodes, {name, link} <- node.hears || [], hears?(node, name), do: link
+    running = for %{status: :answered} = node <- nodes, do: node.name
+    leaving = Enum.filter(nodes, & &1.draining) ++ Enum.filter(links, &(&1.state in @leaving))
+    all = MapSet.new(running ++ Enum.map(links, & &1.name))
+    MapSet.difference(all, MapSet.new(leaving, & &1.name))
+  end
+
+  defp hears?(node, name), do: Diagnosis.recent?(node.hears[name][:heard_ms], node.interval_ms)
+
+  defp hearing(node, name, sending) do
+    cond do
+      node.name == name -> :self
+      node.hears == nil -> :unknown
+      hears?(node, name) -> :heard
+      name in sending -> :deaf
+      true -> :silent
+    end
+  end
+
+  defp connected?(connections, a, b) do
+    if connections[a], do: b in connections[a], else: connections[b] && a in connections[b]
+  end
+
+  @spec of(ClusterMap.t(), answers :: %{String.t() => map}) :: [ClusterMap.finding()]
+  def of(map, answers) do
+    answered = Enum.filter(map.nodes, &(&1.status == :answered))
+    present = Enum.reject(map.nodes, &(&1.status == :gone))
+    pairs = Enum.concat(matrix(map, answered, present))
+
+    reported =
+      for node <- answered,
+          finding <- answers[node.name].findings || of_older_version(node),
+          # With other nodes in the map, the comparison says more.
+          finding.code != :alone or present == [node],
+          do: {Map.take(finding, [:code, :level, :nodes, :seen, :fix]), node.name}
+
+    merged = Enum.group_by(reported, &elem(&1, 0), &elem(&1, 1))
+    compared = for finding <- deafness(pairs) ++ unanswered(map), do: {finding, []}
+    (Enum.sort(merged) ++ compared) |> Enum.map(&entry/1) |> Finding.sort()
+  end
+
+  # Such a node only sends its peers, and sentences about its faults and refusals.
+  defp of_older_version(node) do
+    heard =
+      for {name, link} <- node.hears, hears?(node, name), link.state not in @leaving, do: link
+
+    lossy = Enum.filter(heard, &Diagnosis.lossy?/1)
+
+    Enum.map(node.faults, &Finding.new(:fault, text: &1)) ++
+      Enum.map(node.refused, &Finding.new(:refuses, text: &1)) ++
+      Enum.map(lossy, &Finding.new(:lossy, [node: &1.name] ++ Diagnosis.loss(&1, &1.name))) ++
+      Enum.map(
+        Enum.map(heard, & &1.name) -- node.connected,
+        &Finding.new(:not_connected, node: &1)
+      )
+  end
+
+  # One finding per node rather than per pair: a cluster that is split in half has thousands of deaf pairs.
+  defp deafness(pairs) do
+    hearing = Map.new(pairs, &{{&1.from, &1.to}, &1.hearing})
+    deaf = cut_off(pairs, & &1.from)
+    mute = cut_off(pairs, & &1.to)
+
+    rest =
+      for %{hearing: :deaf, from: a, to: b} <- pairs,
+          a not in deaf and b not in mute,
+          code = Map.get(%{heard: :one_way, deaf: :apart}, hearing[{b, a}], :not_heard),
+          code != :apart or a < b,
+          do: {{code, a}, b}
+
+    grouped = rest |> Enum.group_by(&elem(&1, 0), &elem(&1, 1)) |> Enum.sort()
+
+    Enum.map(deaf, &Finding.new(:hears_nobody, node: &1)) ++
+      Enum.map(mute, &Finding.new(:heard_by_nobody, node: &1)) ++
+      for({{code, node}, others} <- grouped, do: Finding.new(code, node: node, others: others))
+  end
+
+  # The nodes whose links are all deaf at this end. It takes two links to know which end is at fault.
+  defp cut_off(pairs, its_end) do
+    for {name, hearing} <- Enum.sort(Enum.group_by(pairs, its_end, & &1.hearing)),
+        :heard not in hearing and Enum.count(hearing, &(&1 == :deaf)) >= 2,
         do: name
   end
 
-  # A sentence for each node that is deaf, and not for each pair: a cluster in halves has thousands.
-  defp deaf(deaf, drawn) do
-    hearing = for {a, b, pair} <- drawn, into: %{}, do: {{a.name, b.name}, pair.hearing}
+  defp unanswered(map) do
+    # The asking node reports by itself why it isn't connected to a node that it hears.
+    asker = Enum.find(map.nodes, &(&1.name == map.node))
+    explained? = &(hears?(asker, &1.name) or &1.name in (asker.connected || []))
 
-    deaf
-    |> Enum.group_by(fn {a, b, _} -> {kind(hearing[{b.name, a.name}]), a.name} end)
-    |> Enum.map(fn {{kind, name}, group} ->
-      {kind, name,
-       for({_a, b, pair} <- group, kind != :apart or name < b.name, do: {b.name, pair})}
-    end)
-    |> Enum.reject(fn {_kind, _name, others} -> others == [] end)
-    |> Enum.sort_by(fn {kind, name, _} ->
-      {Enum.find_index([:one_way, :not_heard, :apart], &(&1 == kind)), name}
-    end)
-    |> Enum.map(fn {kind, name, others} ->
-      finding(kind, [name | Enum.map(others, &elem(&1, 0))], deaf_sentence(kind, name, others))
-    end)
+    map.nodes
+    |> Enum.reject(&(&1.status == :answered or (&1.status == :not_asked and explained?.(&1))))
+    |> Enum.group_by(& &1.status)
+    |> Enum.flat_map(fn {status, nodes} -> of_status(status, nodes, map) end)
   end
 
-  defp kind(:heard), do: :one_way
-  defp kind(:deaf), do: :apart
-  # The other one is about to stop, or says nothing.
-  defp kind(_silent_or_unknown), do: :not_heard
+  defp of_status(:gone, nodes, _map), do: [Finding.new(:gone, others: Enum.map(nodes, & &1.name))]
 
-  defp deaf_sentence(:one_way, name, [{other, pair}]) do
-    "#{name(other)} hears #{name(name)}, and #{name(name)} does not hear #{name(other)}#{last(pair)}"
+  defp of_status(:not_asked, nodes, map),
+    do: [Finding.new(:not_asked, asker: map.node, others: Enum.map(nodes, & &1.name))]
+
+  defp of_status(status, nodes, map) do
+    for node <- nodes,
+        do: Finding.new(status, node: node.name, reason: node.reason, timeout_ms: map.timeout_ms)
   end
 
-  defp deaf_sentence(:one_way, name, others) do
-    "#{others(others)} hear #{name(name)}, and #{name(name)} does not hear them"
+  defp entry({%{code: code} = finding, seen_by}) do
+    Map.merge(Map.take(finding, [:code, :level, :seen, :fix]), %{
+      seen_by: Enum.uniq(seen_by),
+      nodes: Enum.uniq(seen_by ++ finding.nodes),
+      sentence: Words.printable(Finding.sentence(finding)),
+      kind: deprecated_kind(code),
+      note: finding.level == :info
+    })
   end
 
-  defp deaf_sentence(:not_heard, name, [{other, pair}]),
-    do: "#{name(name)} does not hear #{name(other)}#{last(pair)}, which others hear"
-
-  defp deaf_sentence(:not_heard, name, others),
-    do: "#{name(name)} does not hear #{others(others)}, which others hear"
-
-  defp deaf_sentence(:apart, name, [{other, pair}]),
-    do: "#{name(name)} and #{name(other)} do not hear each other#{last(pair)}"
-
-  defp deaf_sentence(:apart, name, others),
-    do: "#{name(name)} does not hear #{others(others)}, and they do not hear it"
-
-  defp others(others), do: others |> Enum.map(&elem(&1, 0)) |> names()
-
-  defp last(%{link: %{heard_ms: ms}}) when ms != nil, do: " any more, since #{span(ms)}"
-  defp last(_pair), do: ""
-
-  defp faults(node) do
-    for fault <- node.faults,
-        do: finding(:fault, [node.name], "#{name(node.name)} says: #{text(fault)}")
-  end
-
-  defp note(%{status: :stock_or_none} = node) do
-    sentence =
-      "#{name(node.name)} has no native_gossip (the stock strategy, or none): whom it hears is not known"
-
-    finding(:stock_or_none, [node.name], sentence)
-  end
-
-  defp note(%{status: :older} = node) do
-    version = text(node.version || "unknown")
-
-    sentence =
-      "#{name(node.name)} has version #{version} of native_gossip, which cannot be asked for a map"
-
-    finding(:older, [node.name], sentence)
-  end
-
-  defp note(%{status: :no_topology} = node) do
-    reason = text(node.reason || "")
-    sentence = "#{name(node.name)} does not run the topology (#{reason})"
-    finding(:no_topology, [node.name], sentence)
-  end
-
-  defp note(_node), do: []
-
-  defp refused(%{refused: []}), do: []
-
-  defp refused(%{refused: refused} = node) do
-    sentence = "#{name(node.name)} refuses packets: #{Enum.map_join(refused, "; ", &text/1)}"
-    finding(:refuses, [node.name], sentence)
-  end
-
-  defp alone([%{status: :answered} = node]),
-    do: finding(:alone, [node.name], "#{name(node.name)} hears no other node")
-
-  defp alone(_nodes), do: []
-
-  defp gone(map) do
-    case for(%{status: :gone, name: name} <- map.nodes, do: name) do
-      [] ->
-        []
-
-      [name] ->
-        sentence = "#{name(name)} was heard earlier, is connected to nobody, and is heard no more"
-        [finding(:gone, [name], sentence)]
-
-      names ->
-        sentence =
-          "#{names(names)} were heard earlier, are connected to nobody, and are heard no more"
-
-        [finding(:gone, names, sentence)]
+  defp deprecated_kind(code) do
+    cond do
+      code in Finding.Table.codes(:network) -> code
+      code in Finding.Table.codes(:connection) -> :not_connected
+      code in Finding.Table.codes(:packets) -> :refuses
+      true -> :fault
     end
   end
 end

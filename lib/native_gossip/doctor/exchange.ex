@@ -1,213 +1,173 @@
 defmodule NativeGossip.Doctor.Exchange do
-  @moduledoc """
-  Two doctors: one asks, by unicast and by the group, and the other, which runs with `answer: true`, answers.
+  @moduledoc false
+  # The doctor's test packets. One doctor asks by multicast and by unicast, and another answers which of them arrived.
+  #
+  # A packet is a heartbeat without a node, and as long as a sealed one, so every strategy ignores it, the stock one too.
+  # An answer is no longer than its question, so it can't amplify an attack. It comes from the topology's port, so a
+  # firewall that lets the question out lets it in.
 
-  A question has a tag, and the answer says by which ways it came. It goes back by unicast, from the port of the
-  topology: a firewall that lets the question out lets the answer in. An answer is as long as the question, so nobody
-  can have more sent to another than he sends himself.
+  alias NativeGossip.{Address, Options, Status}
 
-  Who answers holds the port for all addresses, and so takes what is sent to a node of its host alone, as heartbeats
-  to seeds, for as long as it runs.
-  """
+  # The external format of %{"native_gossip_doctor" => <<kind, tag::128>>}, up to the kind.
+  @prefix <<"heartbeat::", 131, ?t, 1::32, ?m, 20::32, "native_gossip_doctor", ?m, 17::32>>
 
-  alias NativeGossip.Doctor.{Ear, Facts}
-  alias NativeGossip.Options
-  alias NativeGossip.Options.Address
-
-  # What a packet of a doctor is: an echo (0) of no concern here, a question by the group or by unicast, or an answer.
+  # The kinds of packets.
+  @echo 0
   @by_group 1
   @by_unicast 2
-  @to_group 3
-  @to_unicast 4
-  @to_both 5
+  @got_group 3
+  @got_unicast 4
+  @got_both 5
 
-  # How often is asked, and the time for an answer in ms. Packets are lost, and a switch may learn from the first.
-  @rounds 4
-  @patience 500
+  # Enough rounds to measure losses.
+  @rounds 20
+  @round_ms 100
 
-  # Questions by unicast, to see how many are lost. A host that is well answers them all.
-  @samples 20
+  # Tags and doctors that the answering side remembers.
+  @remembered 64
 
-  # Tags that are remembered while answering.
-  @max_tags 1_000
+  @type result :: %{
+          host: String.t(),
+          address: :inet.ip_address() | nil,
+          sent: :ok | {:error, term},
+          arrived: [:unicast | :multicast],
+          received: non_neg_integer,
+          missing: non_neg_integer
+        }
 
-  @type answerer :: %{socket: :socket.socket(), tags: :ets.table()}
+  @doc "Sends a packet to the group with a TTL of 0, so that only this host gets it."
+  @spec send_to_self(Options.t(), Status.membership()) :: :ok | {:unsent, term} | :untested
+  def send_to_self(options, interface) do
+    case open(%{options | multicast_ttl: 0}) do
+      {:ok, socket} ->
+        sent = send_to_group(socket, packet(@echo, <<0::128>>), options, interface)
+        _ = :socket.close(socket)
+        with {:error, reason} <- sent, do: {:unsent, reason}
 
-  @doc "Asks the doctor at this host, by each of these interfaces and by unicast."
-  @spec ask(Options.t(), [map], host :: String.t()) :: Facts.to()
+      {:error, _reason} ->
+        :untested
+    end
+  end
+
+  @doc "Asks the doctor at a host. The socket closes with the calling process."
+  @spec ask(Options.t(), [Status.membership()], host :: String.t()) :: result
   def ask(options, interfaces, host) do
+    result = %{host: host, address: nil, sent: :ok, arrived: [], received: 0, missing: 0}
     family = Address.family(options.multicast_addr)
 
     with {:ok, address} <- :inet.getaddr(String.to_charlist(host), family),
-         {:ok, socket} <- :socket.open(family, :dgram, :udp) do
-      asked = %{socket: socket, tag: :crypto.strong_rand_bytes(16), options: options}
+         {:ok, socket} <- open(options) do
+      run = :crypto.strong_rand_bytes(15)
+      interfaces = if options.broadcast_only, do: [:any], else: interfaces
 
-      try do
-        _ = :socket.setopt(socket, hops(family), options.multicast_ttl)
-        {sent, answers} = rounds(asked, interfaces, address, @rounds, {:ok, []})
-        {arrived, others} = judged(answers, address)
-        lost = if :unicast in arrived, do: lost(asked, address)
-        %{host: host, address: address, sent: sent, arrived: arrived, others: others, lost: lost}
-      after
-        :socket.close(socket)
-      end
-    else
-      {:error, reason} ->
-        %{host: host, address: nil, sent: {:error, reason}, arrived: [], others: [], lost: nil}
-    end
-  end
-
-  defp hops(:inet), do: {:ip, :multicast_ttl}
-  defp hops(:inet6), do: {:ipv6, :multicast_hops}
-
-  defp rounds(_asked, _interfaces, _address, 0, outcome), do: outcome
-
-  defp rounds(%{options: options} = asked, interfaces, address, left, {_sent, answers}) do
-    Enum.each(interfaces, &to_group(asked, &1))
-    # By the group first: the answer to the other says whether it came.
-    sent = transmit(asked, @by_unicast, Ear.target(address, options.port, 0))
-    deadline = System.monotonic_time(:millisecond) + @patience
-    answers = Enum.uniq(answers ++ answers(asked, deadline))
-
-    if match?({[_, _], _}, judged(answers, address)),
-      do: {:ok, answers},
-      else: rounds(asked, interfaces, address, left - 1, {sent, answers})
-  end
-
-  # An answer to the unicast question is from the host that was asked, even if from another of its addresses. The
-  # question to the group is answered by every doctor that it reaches: an answer counts if it is from the same host.
-  defp judged(answers, address) do
-    there = for {kind, source} when kind in [@to_unicast, @to_both] <- answers, do: source
-
-    multicast? = fn {kind, source} ->
-      kind == @to_both or (kind == @to_group and source in [address | there])
-    end
-
-    ways = [unicast: there != [], multicast: Enum.any?(answers, multicast?)]
-    others = for {@to_group, source} <- answers, source not in [address | there], do: source
-    {for({way, true} <- ways, do: way), Enum.uniq(others)}
-  end
-
-  # Sends questions by unicast, each with a tag of its own, and counts those without an answer. Only those before the
-  # last answer count: a doctor that stops in between leaves the later ones unanswered, which is no loss.
-  defp lost(%{options: options} = asked, address) do
-    tags = for _ <- 1..@samples, do: :crypto.strong_rand_bytes(16)
-
-    # A question that the system does not send is not answered either.
-    Enum.each(tags, fn tag ->
-      transmit(%{asked | tag: tag}, @by_unicast, Ear.target(address, options.port, 0))
-    end)
-
-    deadline = System.monotonic_time(:millisecond) + @patience
-    unanswered = unanswered(asked.socket, MapSet.new(tags), deadline)
-
-    case tags |> Enum.reverse() |> Enum.drop_while(&(&1 in unanswered)) do
-      [] -> nil
-      until_last -> {Enum.count(until_last, &(&1 in unanswered)), length(until_last)}
-    end
-  end
-
-  defp unanswered(socket, tags, deadline) do
-    with true <- MapSet.size(tags) > 0,
-         {:ok, _source, packet} <- Ear.receive_until(socket, deadline) do
-      tags =
-        case Ear.read(packet) do
-          {tag, kind} when kind in [@to_unicast, @to_both] -> MapSet.delete(tags, tag)
-          _ -> tags
+      sent =
+        for round <- 1..@rounds, tag = <<run::binary, round>> do
+          Enum.each(interfaces, &send_to_group(socket, packet(@by_group, tag), options, &1))
+          Process.sleep(@round_ms)
+          :socket.sendto(socket, packet(@by_unicast, tag), sockaddr(address, options.port))
         end
 
-      unanswered(socket, tags, deadline)
+      answers =
+        for {kind, <<^run::binary-size(15), round>>, from} <- packets(socket, now() + 500),
+            do: {kind, round, from.addr}
+
+      evaluate(%{result | address: address, sent: List.last(sent)}, answers)
     else
-      _all_or_over -> tags
+      error -> %{result | sent: error}
     end
   end
 
-  defp to_group(%{socket: socket, options: options} = asked, %{index: index, address: address}) do
-    group = options.multicast_addr
+  # Every doctor in the group answers the multicast question, so that answer only counts from the right host.
+  defp evaluate(%{address: address} = result, answers) do
+    multicast? =
+      Enum.any?(
+        answers,
+        &(match?({@got_both, _, _}, &1) or match?({@got_group, _, ^address}, &1))
+      )
 
-    _ =
-      case Address.family(group) do
-        :inet -> :socket.setopt(socket, {:ip, :multicast_if}, address)
-        :inet6 -> :socket.setopt(socket, {:ipv6, :multicast_if}, index)
-      end
+    rounds =
+      for {kind, round, _} <- answers, kind in [@got_unicast, @got_both], uniq: true, do: round
 
-    transmit(asked, @by_group, Ear.target(group, options.port, index))
+    arrived = for {way, true} <- [unicast: rounds != [], multicast: multicast?], do: way
+
+    # Questions before the other doctor started, or after it stopped, weren't lost.
+    asked = if rounds == [], do: 0, else: Enum.max(rounds) - Enum.min(rounds) + 1
+    %{result | arrived: arrived, received: length(rounds), missing: asked - length(rounds)}
   end
 
-  defp transmit(%{socket: socket, tag: tag}, kind, target),
-    do: Ear.transmit(socket, Ear.packet(tag, kind), target)
-
-  defp answers(%{socket: socket, tag: tag} = asked, deadline) do
-    with {:ok, source, packet} <- Ear.receive_until(socket, deadline) do
-      case Ear.read(packet) do
-        # There is nothing more to wait for.
-        {^tag, @to_both} -> [{@to_both, source.addr}]
-        {^tag, kind} -> [{kind, source.addr} | answers(asked, deadline)]
-        _ -> answers(asked, deadline)
-      end
-    else
-      :over -> []
-    end
-  end
-
-  @doc "Holds the port, to answer what comes by unicast, and remembers what came by the group."
-  @spec start_answering(Options.t()) :: {:ok, answerer} | {:error, term}
-  def start_answering(options) do
-    any = Ear.target(options.if_addr, options.port, 0)
-
-    with {:ok, socket} <- :socket.open(any.family, :dgram, :udp),
+  @doc "Answers questions until a monotonic time. Returns the addresses that asked."
+  @spec answer(Options.t(), [Status.membership()], deadline_ms :: integer) ::
+          [:inet.ip_address()] | {:error, term}
+  def answer(options, interfaces, deadline) do
+    with {:ok, socket} <- open(options),
          :ok <- :socket.setopt(socket, {:socket, :reuseaddr}, true),
-         :ok <- :socket.bind(socket, any),
-         do: {:ok, %{socket: socket, tags: :ets.new(__MODULE__, [:public, :set])}}
-  end
-
-  @doc "Answers what comes by unicast until this monotonic time in ms."
-  @spec answer_until(answerer, deadline :: integer) :: :ok
-  def answer_until(%{socket: socket} = answerer, deadline) do
-    case Ear.receive_until(socket, deadline) do
-      {:ok, source, packet} ->
-        heard(answerer, source, packet)
-        answer_until(answerer, deadline)
-
-      :over ->
-        :ok
+         :ok <- :socket.bind(socket, sockaddr(options.if_addr, options.port)) do
+      Enum.each(interfaces, &join(socket, options.multicast_addr, &1))
+      {_tags, doctors} = Enum.reduce(packets(socket, deadline), {[], []}, &reply(socket, &1, &2))
+      Enum.sort(doctors)
     end
   end
 
-  @doc "Answers a question, by whichever socket of this host it came; to nil nothing is answered."
-  @spec heard(answerer | nil, source :: map, binary) :: :ok
-  def heard(nil, _source, _packet), do: :ok
-
-  def heard(%{socket: socket, tags: tags}, source, packet) do
-    case Ear.read(packet) do
-      {tag, kind} when kind in [@by_group, @by_unicast] ->
-        if :ets.info(tags, :size) < @max_tags or :ets.member(tags, {tag, @by_group}),
-          do: :ets.insert(tags, {{tag, kind}, source.addr})
-
-        _ = Ear.transmit(socket, Ear.packet(tag, answer(tags, tag, kind)), source)
-        :ok
-
-      _ ->
-        :ok
-    end
+  defp reply(socket, {@by_group, tag, from}, {tags, doctors}) do
+    _ = :socket.sendto(socket, packet(@got_group, tag), from)
+    {remember(tags, tag), remember(doctors, from.addr)}
   end
 
-  defp answer(tags, tag, kind) do
-    came? = fn kind -> :ets.member(tags, {tag, kind}) end
-
-    cond do
-      came?.(@by_group) and came?.(@by_unicast) -> @to_both
-      kind == @by_group -> @to_group
-      true -> @to_unicast
-    end
+  defp reply(socket, {@by_unicast, tag, from}, {tags, doctors}) do
+    kind = if tag in tags, do: @got_both, else: @got_unicast
+    _ = :socket.sendto(socket, packet(kind, tag), from)
+    {tags, remember(doctors, from.addr)}
   end
 
-  @doc "Whom it answered."
-  @spec stop_answering(answerer) :: [:inet.ip_address()]
-  def stop_answering(%{socket: socket, tags: tags}) do
-    answered = for {_, address} <- :ets.tab2list(tags), uniq: true, do: address
-    _ = :socket.close(socket)
-    true = :ets.delete(tags)
-    Enum.sort(answered)
+  defp reply(_socket, _other, state), do: state
+
+  defp remember(list, item), do: [item | list] |> Enum.uniq() |> Enum.take(@remembered)
+
+  defp packet(kind, tag), do: <<@prefix, kind, tag::binary>>
+
+  defp packets(socket, deadline) do
+    Stream.repeatedly(fn -> deadline - now() end)
+    |> Stream.take_while(&(&1 > 0))
+    |> Stream.flat_map(fn timeout ->
+      case :socket.recvfrom(socket, 2_048, [], timeout) do
+        {:ok, {from, <<@prefix, kind, tag::binary-size(16)>>}} -> [{kind, tag, from}]
+        _other -> []
+      end
+    end)
   end
+
+  defp open(options) do
+    family = Address.family(options.multicast_addr)
+    ttl = if family == :inet, do: {:ip, :multicast_ttl}, else: {:ipv6, :multicast_hops}
+
+    with {:ok, socket} <- :socket.open(family, :dgram, :udp),
+         :ok <- :socket.setopt(socket, {:socket, :broadcast}, options.broadcast_only),
+         :ok <- :socket.setopt(socket, ttl, options.multicast_ttl),
+         do: {:ok, socket}
+  rescue
+    # On Windows, :socket only exists since OTP 26.
+    _error -> {:error, :enotsup}
+  end
+
+  defp send_to_group(socket, packet, options, :any),
+    do: :socket.sendto(socket, packet, sockaddr(options.multicast_addr, options.port))
+
+  defp send_to_group(socket, packet, options, interface) do
+    {level, id} = selector(interface)
+
+    with :ok <- :socket.setopt(socket, {level, :multicast_if}, id),
+         do: send_to_group(socket, packet, options, :any)
+  end
+
+  defp join(socket, group, interface) do
+    {level, id} = selector(interface)
+    :socket.setopt(socket, {level, :add_membership}, %{multiaddr: group, interface: id})
+  end
+
+  defp selector(%{address: {_, _, _, _} = address}), do: {:ip, address}
+  defp selector(%{index: index}), do: {:ipv6, index}
+
+  defp sockaddr(address, port), do: %{family: Address.family(address), addr: address, port: port}
+
+  defp now, do: System.monotonic_time(:millisecond)
 end

@@ -1,184 +1,190 @@
 defmodule NativeGossip.Doctor.Report do
   @moduledoc """
-  What the doctor saw and found. IEx shows it as text; `text/2` and `json/1` are for others.
+  The result of `NativeGossip.Doctor.run/1`. IEx and `IO.puts/1` print it as text.
+
+    * `findings`: what keeps nodes from meeting, causes first. Each has the fields of `NativeGossip.Finding`, and the
+      deprecated `kind`, `cause`, `expected` and `remedy`.
+    * `notes`: findings about the configuration. They don't make the report fail.
+    * `facts`: what the doctor observed, for debugging. The keys may change.
   """
 
-  import NativeGossip.Events.Words
+  import NativeGossip.Words
 
-  alias NativeGossip.Doctor.{Config, Facts, Finding}
-  alias NativeGossip.Json
-  alias NativeGossip.Probe.Cause
+  alias NativeGossip.{Address, Diagnosis, Doctor, Finding, Json, Peer, Probe, Status}
 
   @enforce_keys [:facts, :findings]
-  defstruct @enforce_keys
+  defstruct @enforce_keys ++ [notes: []]
 
-  @type t :: %__MODULE__{facts: Facts.t(), findings: [Finding.t()]}
+  @type t :: %__MODULE__{facts: map, findings: [struct], notes: [Finding.t()]}
 
-  # Nodes that are listed one by one.
-  @max_nodes 20
+  @connection [:not_connected | Finding.Table.codes(:connection)]
+  @config Finding.Table.codes(:config)
 
-  # What else than a probe stands in the way of nodes that answer one.
-  @beyond_probes ~w(not_allowed cookie kept_apart disconnected timed_out unknown)a
+  # Nodes that the text lists.
+  @listed 20
 
-  @doc "As lines for a person, coloured where the terminal takes it."
-  @spec text(t, ansi? :: boolean) :: String.t()
-  def text(%__MODULE__{facts: facts, findings: findings}, ansi? \\ false) do
-    [head(facts), seen(facts), found(findings, facts)]
-    |> IO.ANSI.format(ansi?)
-    |> IO.iodata_to_binary()
-    |> String.trim_trailing()
+  @doc false
+  @spec new(facts :: map) :: t
+  def new(facts) do
+    {local, remote} = Enum.split_with(facts.nodes, &(&1.address && Address.local?(&1.address)))
+
+    found =
+      of_status(facts) ++
+        Enum.flat_map(facts.interfaces, &of_interface(&1, facts.status.socket.target, remote)) ++
+        of_names(facts.nodes) ++ of_probes(facts, local) ++ of_exchange(facts)
+
+    # A doctor's own loop also hears the node that is alone.
+    alone? = remote == [] and length(local) <= if(facts.status.node, do: 0, else: 1)
+    found = if alone?, do: Diagnosis.alone(found), else: found
+
+    {notes, findings} =
+      found |> Enum.uniq() |> Finding.sort() |> Enum.split_with(&(&1.code in @config))
+
+    %__MODULE__{facts: facts, findings: Enum.map(findings, &Doctor.Finding.from/1), notes: notes}
   end
 
-  defp head(%{topology: topology, options: options, seconds: seconds}) do
-    secret = if options.secret?, do: "with a secret", else: "without a secret"
-    where = socket_address({options.group, options.port})
-    [:bright, "#{inspect(topology)}, #{where}, #{secret}, #{seconds} s", :reset, "\n"]
+  # The doctor's probes are newer than the topology's.
+  defp of_status(%{status: status, probes: probes}) do
+    probed = Enum.map(probes, &["#{&1.node}"])
+
+    Enum.reject(
+      status.findings,
+      &(&1.code == :alone or (&1.code in @connection and &1.nodes in probed))
+    )
   end
 
-  defp seen(facts) do
-    lines =
-      Enum.map(facts.interfaces, &joined/1) ++
-        nodes(facts.nodes) ++
-        Enum.map(facts.refusals, &refusal/1) ++
-        untaken(facts.untaken) ++ asked(facts) ++ notes(facts)
+  defp of_interface(%{echo: {:unsent, posix}} = interface, target, _remote),
+    do: [Finding.new(:send_by, [target: target, interface: interface] ++ error(posix))]
 
-    for line <- lines, do: ["  ", line, "\n"]
-  end
+  defp of_interface(%{echo: :unheard} = interface, {group, _port}, _remote),
+    do: [Finding.new(:no_echo, group: group, interface: interface)]
 
-  defp joined(interface) do
-    "#{interface(interface)}: joined, #{echo(interface.echo)}, " <>
-      "#{packets(interface.heard)} of other hosts"
-  end
+  defp of_interface(%{multicast?: false} = interface, _target, [] = _remote),
+    do: [Finding.new(:no_multicast, interface: interface)]
 
-  defp echo(:heard), do: "own packet heard"
-  defp echo(:unheard), do: "own packet NOT heard"
-  defp echo({:unsent, reason}), do: "own packet not sent (#{reason})"
-  defp echo(:untested), do: "own packet not tried"
+  defp of_interface(_interface, _target, _remote), do: []
 
-  defp packets(count), do: several(count, "packet")
+  defp error(posix), do: [text: inspect(posix), posix: posix]
 
-  defp nodes([]), do: ["no node heard"]
-
-  defp nodes(nodes) do
-    listed = for node <- Enum.take(nodes, @max_nodes), do: heard(node)
-    more = length(nodes) - @max_nodes
-    if more > 0, do: listed ++ ["and #{more} more nodes heard"], else: listed
-  end
-
-  defp heard(node) do
-    by = if node.interfaces == [], do: "", else: " on #{Enum.join(node.interfaces, ", ")}"
-    missing = if node.missing > 0, do: ", #{node.missing} missing", else: ""
-    "heard #{inspect(node.name)}#{place(node)}#{by}: #{packets(node.packets)}#{missing}"
-  end
-
-  defp place(%{here?: true}), do: " of this host"
-  defp place(%{source: source}), do: " from #{address(source)}"
-
-  defp refusal(%{cause: cause, packets: count, source: nil}),
-    do: "refused as #{cause}: #{packets(count)}"
-
-  defp refusal(%{cause: cause, packets: count, source: source}),
-    do: "refused as #{cause}: #{packets(count)}, from #{socket_address(source)}"
-
-  defp untaken([]), do: []
-
-  defp untaken(addresses),
-    do: ["nothing is taken from #{Finding.some(addresses, &address/1)}"]
-
-  defp asked(%{probes: probes} = facts) do
-    answering = Enum.count(probes, &(Cause.none?(&1.cause) or &1.cause in @beyond_probes))
-
-    probed =
-      if probes == [],
-        do: [],
-        else: [
-          "probed: #{answering} of #{length(probes)} answered, up to the cookie's challenge"
-        ]
-
-    to = if facts.to, do: [to(facts.to)], else: []
-    answered = if facts.answered, do: [answered(facts.answered)], else: []
-    probed ++ to ++ answered
-  end
-
-  defp to(%{host: host, arrived: arrived, others: others, lost: lost}) do
-    came =
-      for way <- [:unicast, :multicast],
-          do: "#{way} #{if way in arrived, do: "arrived", else: "NOT answered"}"
-
-    others = for other <- others, do: "another doctor answered, at #{address(other)}"
-    "asked the doctor at #{host}: #{Enum.join(came ++ answered_of(lost) ++ others, ", ")}"
-  end
-
-  defp answered_of(nil), do: []
-  defp answered_of({lost, of}), do: ["#{of - lost} of #{of} questions answered"]
-
-  defp answered([]), do: "answered no doctor"
-  defp answered(doctors), do: "answered the doctor at #{Enum.map_join(doctors, ", ", &address/1)}"
-
-  # What the doctor did not do, where that may be taken for a fault.
-  defp notes(%{options: options, topology: topology}) do
-    defaults =
-      if topology == Config.none(),
-        do: [
-          "note: no topology runs here or is configured, so what was not given has its default. Where the " <>
-            "configuration is of production alone, set MIX_ENV=prod"
-        ],
-        else: []
-
-    seeds =
-      if options.seeds > 0,
-        do: [
-          "note: heartbeats to seeds are not heard by the doctor, as they go to one node alone"
-        ],
-        else: []
-
-    broadcast =
-      if options.broadcast_only,
-        do: ["note: broadcasts have no echo that can be tried"],
-        else: []
-
-    defaults ++ seeds ++ broadcast
-  end
-
-  defp found([], %{nodes: nodes}),
-    do: [
-      :green,
-      "Nothing wrong found, #{several(length(nodes), "node")} heard#{here(nodes)}.",
-      :reset
-    ]
-
-  defp found(findings, _facts) do
-    [
-      [:red, several(length(findings), "finding"), ", the surest first:", :reset, "\n"],
-      findings |> Enum.with_index(1) |> Enum.map(&finding/1)
-    ]
-  end
-
-  defp here(nodes) do
-    case Enum.count(nodes, & &1.here?) do
-      0 -> ""
-      count -> ", #{count} of this host"
+  defp of_names(peers) do
+    case peers |> Enum.map(& &1.name) |> Enum.split_with(&Probe.long?/1) do
+      {[_ | _] = long, [_ | _] = short} -> [Finding.new(:name_forms, long: long, short: short)]
+      _all_alike -> []
     end
   end
 
-  defp finding({finding, number}) do
-    [
-      [:red, "#{number}. #{finding.kind}", :reset, ": #{finding.seen}\n"],
-      "   expected: #{finding.expected}\n",
-      "   to do: #{finding.remedy}\n"
-    ]
+  defp of_probes(%{probes: probes} = facts, local) do
+    harmless = [:reachable | if(facts.ours, do: [], else: needs_flags(probes, local))]
+    failed = for probe <- probes, probe.cause not in harmless, do: Probe.finding(probe)
+    hidden = for %{facts: %{published?: false}, node: node} <- probes, do: "#{node}"
+    failed ++ Enum.map(hidden, &Finding.new(:hidden, node: &1))
   end
 
-  @doc "As JSON on one line: `ok`, `nodes_heard`, `findings` and `facts`."
+  # A VM without a name lacks the nodes' flags. They may all use TLS, and if a node on this host runs without epmd, the
+  # cluster doesn't need one.
+  defp needs_flags(probes, local) do
+    refused = for %{cause: :epmd_refused, node: node} <- probes, do: "#{node}"
+
+    if Enum.any?(local, &(&1.name in refused)),
+      do: [:tls_there, :epmd_refused],
+      else: [:tls_there]
+  end
+
+  defp of_exchange(%{to: nil}), do: []
+
+  defp of_exchange(%{to: %{address: nil, sent: {:error, posix}} = to}),
+    do: [Finding.new(:to_unanswered, host: to.host, reason: posix, posix: posix)]
+
+  defp of_exchange(%{to: %{sent: {:error, posix}} = to}),
+    do: [Finding.new(:send_to, [target: to.address] ++ error(posix))]
+
+  defp of_exchange(%{to: to, status: status}) do
+    facts = [host: to.host, target: status.socket.target, reason: :timeout]
+
+    cond do
+      to.arrived == [] -> [Finding.new(:to_unanswered, facts)]
+      to.arrived == [:unicast] -> [Finding.new(:multicast_lost, facts)]
+      to.arrived == [:multicast] -> [Finding.new(:unicast_lost, facts)]
+      Diagnosis.lossy?(to) -> [Finding.new(:lossy, Diagnosis.loss(to, to.host))]
+      true -> []
+    end
+  end
+
+  @doc "Formats the report as text, optionally with colours."
+  @spec text(t, ansi? :: boolean) :: String.t()
+  def text(%__MODULE__{facts: facts} = report, ansi? \\ false) do
+    secret = if facts.options.secret?, do: "with a secret", else: "without a secret"
+    target = address(facts.status.socket.target)
+    title = "#{topology(facts.topology)}: #{target}, #{secret}, #{facts.seconds} s"
+    lines = observations(facts) ++ Enum.map(limits(facts) ++ report.notes, &"note: #{&1}")
+
+    [:bright, title, :reset, Enum.map(lines, &"\n  #{&1}"), "\n", verdict(report)]
+    |> IO.ANSI.format(ansi?)
+    |> IO.iodata_to_binary()
+  end
+
+  defp observations(%{status: status} = facts) do
+    refused = Map.delete(status.last_refused, :doctor)
+
+    List.flatten([
+      for(interface <- facts.interfaces, do: "joined on #{interface(interface)}"),
+      for(peer <- Enum.take(facts.nodes, @listed), do: heard(peer)),
+      for(refusal <- refused, do: "refused #{Status.refusal(refusal, status)}"),
+      "probed #{count(length(facts.probes), "node")}",
+      for(
+        to <- List.wrap(facts.to),
+        do: "arrived at #{to.host}: #{list(to.arrived, &to_string/1)}"
+      ),
+      answered(facts.answered)
+    ])
+  end
+
+  defp heard(%{address: nil} = peer), do: "heard #{printable(peer.name)}"
+
+  defp heard(peer),
+    do: "heard #{printable(peer.name)} from #{address(peer.address)}#{on(peer.interface)}"
+
+  defp answered(nil), do: []
+  defp answered({:error, reason}), do: "couldn't answer other doctors: #{inspect(reason)}"
+  defp answered(doctors), do: "answered doctors: #{list(doctors, &address/1)}"
+
+  defp limits(facts) do
+    limits = [
+      {facts.topology == :no_topology,
+       "no topology is configured, so the defaults apply. Try MIX_ENV=prod"},
+      {facts.status.node == nil,
+       "to check cookies and seeds, run NativeGossip.Doctor.run() on a node"}
+    ]
+
+    for {true, line} <- limits, do: line
+  end
+
+  defp verdict(%{findings: [], facts: facts}),
+    do: [:green, "Nothing wrong found, #{count(length(facts.nodes), "node")} heard."]
+
+  defp verdict(%{findings: findings}),
+    do: [:red, count(length(findings), "finding"), ":", :reset, Enum.map(findings, &"\n- #{&1}")]
+
+  @doc "Formats the report as one line of JSON, with the keys `ok`, `nodes_heard`, `findings`, `notes` and `facts`."
   @spec json(t) :: String.t()
-  def json(%__MODULE__{facts: facts, findings: findings}) do
+  def json(%__MODULE__{facts: facts} = report) do
+    nodes = Enum.map(facts.nodes, &Peer.to_map/1)
+    probes = Enum.map(facts.probes, &Map.delete(&1, :facts))
+
     Json.encode(%{
-      ok: findings == [],
-      nodes_heard: length(facts.nodes),
-      findings: Enum.map(findings, &Map.from_struct/1),
-      facts: facts |> Map.from_struct() |> Map.update!(:probes, &probes/1)
+      ok: report.findings == [],
+      nodes_heard: length(nodes),
+      findings: Enum.map(report.findings, &Map.delete(&1, :facts)),
+      notes: Enum.map(report.notes, &Map.delete(&1, :facts)),
+      facts: %{facts | status: Status.to_map(facts.status), nodes: nodes, probes: probes}
     })
   end
 
-  defp probes(probes), do: for(probe <- probes, do: Map.take(probe, [:node, :cause]))
+  defimpl String.Chars do
+    def to_string(report), do: @for.text(report)
+  end
+
+  defimpl Inspect do
+    def inspect(report, _options), do: @for.text(report)
+  end
 end

@@ -2,8 +2,7 @@ defmodule NativeGossip.Options.Rules do
   @moduledoc false
   # Which options don't fit together, and which are valid but probably a mistake.
 
-  alias NativeGossip.{Events, Options}
-  alias NativeGossip.Options.Address
+  alias NativeGossip.{Address, Events, Options}
 
   # In bytes. Anyone who records a heartbeat can test guesses offline, and there is no key stretching: a secret needs
   # the 128 bits of 16 random bytes.
@@ -44,7 +43,7 @@ defmodule NativeGossip.Options.Rules do
       Address.family(address) != Address.family(group) ->
         {name, "an address of the same family as multicast_addr (#{text(group)})", text(address)}
 
-      name != :multicast_if and elem(address, 0) in 0xFE80..0xFEBF ->
+      name != :multicast_if and Address.link_local?(address) ->
         {name, "an address that isn't link-local, as fe80::/10 needs a zone", text(address)}
 
       true ->
@@ -99,5 +98,5 @@ defmodule NativeGossip.Options.Rules do
   defp multicast?({first, _, _, _}), do: first in 224..239
   defp multicast?(address), do: elem(address, 0) in 0xFF00..0xFFFF
 
-  defp text(address), do: to_string(:inet.ntoa(address))
+  defp text(address), do: NativeGossip.Words.address(address)
 end

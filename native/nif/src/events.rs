@@ -1,9 +1,6 @@
 //! Events as terms. `NativeGossip.Events` turns them into telemetry and log lines.
 
-use native_gossip_core::{
-    Event, Fault, InterfaceAddress, InterfaceSelector, Refusal,
-    event::{MissingReason, ScanStep, SocketStep},
-};
+use native_gossip_core::{Event, Fault, InterfaceAddress, InterfaceSelector, Refusal};
 use rustler::{Atom, Encoder, Env, Term};
 
 use crate::terms::{Ip, atom, endpoint};
@@ -128,15 +125,12 @@ fn interface_map<'a>(env: Env<'a>, interface: &InterfaceAddress) -> Term<'a> {
     map!(env, { name: interface.name, index: interface.index, address: Ip(interface.address) })
 }
 
-/// All names in events, for a test that `NativeGossip.Events` has a sentence for each.
+/// All names in events, for a test that each has a sentence.
 pub(crate) fn names(env: Env<'_>) -> Term<'_> {
     map!(env, {
         events: atoms(env, Event::NAMES.iter().copied()),
         faults: atoms(env, Fault::NAMES.iter().copied()),
         refusals: atoms(env, Refusal::ALL.iter().map(|cause| cause.name())),
-        socket_steps: atoms(env, SocketStep::ALL.iter().map(|step| step.name())),
-        scan_steps: atoms(env, ScanStep::ALL.iter().map(|step| step.name())),
-        missing_reasons: atoms(env, MissingReason::ALL.iter().map(|reason| reason.name())),
     })
 }
 

@@ -65,6 +65,8 @@ pub(crate) fn peer_map<'a>(env: Env<'a>, peer: &PeerStatus) -> Term<'a> {
         received: peer.loss.map(|loss| loss.received),
         missing: peer.loss.map(|loss| loss.missing),
         clock_ms: peer.clock_off_ms,
+        unreachable: peer.is_unreachable,
+        shared_ms: peer.shared_ago.map(millis),
     })
 }
 

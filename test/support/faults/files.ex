@@ -5,26 +5,6 @@ defmodule NativeGossip.Test.Faults.Files do
   alias NativeGossip.Dev.Await
 
   @doc """
-  Writes and reads a file `times` times; the microseconds that each of these took.
-  """
-  @spec measure(Path.t(), pos_integer) :: [non_neg_integer]
-  def measure(folder, times) do
-    path = Path.join(folder, "measured")
-
-    for number <- 1..times do
-      text = "number #{number}"
-
-      {us, ^text} =
-        :timer.tc(fn ->
-          File.write!(path, text)
-          File.read!(path)
-        end)
-
-      us
-    end
-  end
-
-  @doc """
   Holds `count` dirty IO schedulers at once, calls `function`, lets go of them, and returns what it
   returned.
 

@@ -9,31 +9,20 @@ defmodule NativeGossip.Test.Faults.Kills do
   @ways [:kill, :crash]
   @pause_ms 10
 
-  @type blow :: {target :: atom, way :: atom, deaf_ms :: non_neg_integer}
-
   @doc "Strikes `times` times at random; the same seed chooses the same targets, ways and pauses."
-  @spec run(atom, pos_integer, integer) :: [blow]
+  @spec run(atom, pos_integer, integer) :: :ok
   def run(topology, times, seed) do
     _ = :rand.seed(:exsss, seed)
     hears_again(topology, nil, "before the first blow")
-    for number <- 1..times, do: blow(topology, number)
+    Enum.each(1..times, &blow(topology, &1))
   end
 
   defp blow(topology, number) do
     Process.sleep(:rand.uniform(@pause_ms) - 1)
     {target, way} = {Enum.random(@targets), Enum.random(@ways)}
     strategy = Inside.strategy(topology)
-    struck = System.monotonic_time(:millisecond)
-    :ok = strike(topology, target, way)
+    target |> pid(strategy) |> end_by(target, way)
     hears_again(topology, strategy, "after blow #{number}, #{way} of the #{target}")
-    {target, way, System.monotonic_time(:millisecond) - struck}
-  end
-
-  @doc "Ends the strategy, the loop process, or the supervisor of the strategies."
-  @spec strike(atom, :strategy | :loop | :supervisor, :kill | :crash) :: :ok
-  def strike(topology, target, way) do
-    target |> pid(Inside.strategy(topology)) |> end_by(target, way)
-    :ok
   end
 
   defp pid(:strategy, strategy), do: strategy

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Test.Faults.Stopping do
   @moduledoc """
-  A VM that runs an application with the topology of `GOSSIP_PORT`, or with none where that is not
-  set, says `ready` when the loop is inside its NIF, and then stops in the way that it is told on its
+  A VM that runs an application with the topology of `GOSSIP_PORT`,
+  says `ready` when the loop is inside its NIF, and then stops in the way that it is told on its
   standard input.
 
   It is an application, as whatever uses libcluster is: the VM stops its applications in order, and
@@ -29,7 +29,8 @@ defmodule NativeGossip.Test.Faults.Stopping do
 
   @impl Application
   def start(_type, []) do
-    Cluster.Supervisor.start_link([topologies(), [name: Inside]])
+    spec = NativeGossip.Test.Topology.spec(String.to_integer(System.fetch_env!("GOSSIP_PORT")))
+    Cluster.Supervisor.start_link([[lan: spec], [name: Inside]])
   end
 
   defp run do
@@ -46,34 +47,10 @@ defmodule NativeGossip.Test.Faults.Stopping do
          mod: {__MODULE__, []}}
       )
 
-    Enum.each([:elixir, :logger, :libcluster, :native_gossip], &load/1)
     {:ok, _} = Application.ensure_all_started(@application)
-    if topologies() != [], do: await_heartbeat()
+    await_heartbeat()
     IO.puts("ready")
     end_by(IO.gets(""))
-  end
-
-  # As a release does: a VM that has more code loaded takes longer to stop, whoever runs it.
-  defp load(application) do
-    _ = Application.load(application)
-    {:ok, modules} = :application.get_key(application, :modules)
-    Enum.each(modules, &({:module, _} = Code.ensure_loaded(&1)))
-  end
-
-  defp topologies do
-    case System.get_env("GOSSIP_PORT") do
-      nil ->
-        []
-
-      port ->
-        config = [
-          port: String.to_integer(port),
-          multicast_if: "127.0.0.1",
-          heartbeat_interval: 1_000
-        ]
-
-        [lan: [strategy: NativeGossip.Strategy, config: config]]
-    end
   end
 
   defp await_heartbeat do

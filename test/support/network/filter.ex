@@ -18,15 +18,6 @@ defmodule NativeGossip.Test.Network.Filter do
   def lose(host, percent, port),
     do: add_rules(host, :loss, input: "udp dport #{port} numgen random mod 100 < #{percent} drop")
 
-  @doc "Drops this percentage of all packets that reach the host from others."
-  @spec lose_all(Host.t(), 1..99) :: :ok
-  def lose_all(host, percent),
-    do:
-      add_rules(host, :loss,
-        input:
-          "ip saddr != { 127.0.0.0/8, #{host.address} } numgen random mod 100 < #{percent} drop"
-      )
-
   @doc "No other host can connect to this one by TCP: it is told so at once. It can connect to others."
   @spec refuse_connections(Host.t()) :: :ok
   def refuse_connections(host) do

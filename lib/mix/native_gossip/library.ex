@@ -1,0 +1,113 @@
+defmodule Mix.NativeGossip.Library do
+  @moduledoc false
+  # Provides the Rust library: one that `bin/package` put into the package, or else one that cargo builds.
+
+  @folder "precompiled"
+  @build ~w(build --release --locked --package native_gossip_nif --message-format json-render-diagnostics)
+
+  @doc "Returns the contents of the library, or raises with what to install."
+  @spec fetch!(quiet: boolean) :: binary
+  def fetch!(quiet: quiet?) do
+    case precompiled(System.get_env("NATIVE_GOSSIP_BUILD")) do
+      {:ok, library} -> library
+      {:error, why} -> build!(why, quiet?)
+    end
+  end
+
+  defp precompiled("1"), do: {:error, "NATIVE_GOSSIP_BUILD is set."}
+
+  defp precompiled(_build) do
+    system = system()
+
+    target =
+      Enum.find_value(targets(), "none", fn {pattern, target} -> system =~ pattern && target end)
+
+    case File.read(Path.join(@folder, target)) do
+      {:ok, library} -> {:ok, verify!(library, target)}
+      {:error, _} -> {:error, missing(system, File.ls(@folder))}
+    end
+  end
+
+  # The system to compile for: Cargo's target, that of Nerves, or this one.
+  defp system do
+    nerves = for part <- ~w(ARCH CPU OS ABI), do: System.get_env("TARGET_#{part}", "")
+
+    cond do
+      target = System.get_env("CARGO_BUILD_TARGET") -> target
+      hd(nerves) != "" -> Enum.join(nerves, "-")
+      true -> List.to_string(:erlang.system_info(:system_architecture))
+    end
+  end
+
+  # The systems as Erlang, Nerves or Rust names them, and the target that Rust built the library for.
+  defp targets do
+    [
+      {~r/^x86_64-.*linux-gnu$/, "x86_64-unknown-linux-gnu"},
+      {~r/^x86_64-.*linux-musl$/, "x86_64-unknown-linux-musl"},
+      {~r/^aarch64-.*linux-gnu$/, "aarch64-unknown-linux-gnu"},
+      {~r/^aarch64-.*linux-musl$/, "aarch64-unknown-linux-musl"},
+      # The Raspberry Pi 1 and Zero have an ARM11, which can't run it.
+      {~r/^arm(v7l?)?-(?!arm11).*linux-gnueabihf$/, "armv7-unknown-linux-gnueabihf"},
+      {~r/^x86_64-apple-darwin/, "x86_64-apple-darwin"},
+      {~r/^(aarch64|arm)-apple-darwin/, "aarch64-apple-darwin"},
+      {~r/^win32$|^x86_64-pc-windows/, "x86_64-pc-windows-gnu"}
+    ]
+  end
+
+  # In the format of sha256sum.
+  defp verify!(library, target) do
+    checksum = Base.encode16(:crypto.hash(:sha256, library), case: :lower)
+
+    if File.read!(Path.join(@folder, "SHA256SUMS")) =~ "#{checksum}  #{target}\n",
+      do: library,
+      else:
+        Mix.raise("""
+        #{Path.join(File.cwd!(), @folder)}/#{target} is damaged: its checksum isn't the one in SHA256SUMS.
+        Fetch the package again: mix deps.clean native_gossip && mix deps.get\
+        """)
+  end
+
+  defp missing(_system, {:error, _}),
+    do: "These are the sources of native_gossip, without precompiled libraries."
+
+  defp missing(system, {:ok, files}) do
+    targets = Enum.sort(files -- ["SHA256SUMS"])
+
+    "native_gossip has no precompiled library for #{system}, only for #{Enum.join(targets, ", ")}."
+  end
+
+  defp build!(why, quiet?) do
+    arguments = @build ++ features() ++ if(quiet?, do: ["--quiet"], else: [])
+    failed = "#{why}\nSo it is built from source, but"
+
+    cargo = System.find_executable("cargo")
+    if !cargo, do: Mix.raise("#{failed} cargo isn't in PATH.\n#{remedy()}")
+
+    case System.cmd(cargo, arguments) do
+      {output, 0} -> File.read!(library(output))
+      {_, _status} -> Mix.raise("#{failed} cargo failed; see above.\n#{remedy()}")
+    end
+  end
+
+  # For tests: `portable` makes Linux run the socket code of other systems. Cargo would confuse two libraries in one folder.
+  defp features do
+    case System.get_env("NATIVE_GOSSIP_FEATURES", "") do
+      "" -> []
+      features -> ["--features", features, "--target-dir", "target/#{features}"]
+    end
+  end
+
+  # Cargo says where the library is, whatever its configuration says.
+  defp library(output) do
+    [_, path] =
+      Regex.run(~r/"name":"native_gossip_nif".*"filenames":\["([^"]+\.(?:so|dylib|dll))"/, output)
+
+    String.replace(path, "\\\\", "\\")
+  end
+
+  defp remedy do
+    [_, version] = Regex.run(~r/^rust-version = "(.+)"/m, File.read!("Cargo.toml"))
+
+    "Install Rust #{version} or later (https://rustup.rs) and a C compiler, which Rust uses as its linker."
+  end
+end

@@ -1,0 +1,70 @@
+defmodule NativeGossip.Address do
+  @moduledoc false
+
+  @type family :: :inet | :inet6
+
+  @doc """
+  Parses an IPv4 or IPv6 address, given as a tuple or a string.
+
+  Short forms such as `"127.1"` are valid because the stock strategy accepts them; `:inet.parse_strict_address/1` as
+  `parse_string` refuses them. An IPv4-mapped IPv6 address becomes IPv4, as an IPv6 socket can't reach it. A zone
+  (`%eth0`) is refused, as the tuple has no place for it.
+
+      iex> NativeGossip.Address.parse("127.1")
+      {:ok, {127, 0, 0, 1}}
+      iex> NativeGossip.Address.parse("::ffff:10.0.0.1")
+      {:ok, {10, 0, 0, 1}}
+      iex> NativeGossip.Address.parse("fe80::1%eth0")
+      :error
+  """
+  @spec parse(given :: term, (charlist -> {:ok, :inet.ip_address()} | {:error, :einval})) ::
+          {:ok, :inet.ip_address()} | :error
+  def parse(given, parse_string \\ &:inet.parse_address/1)
+
+  def parse(text, parse_string) when is_binary(text) do
+    with false <- String.contains?(text, "%"),
+         {:ok, address} <- parse_string.(:binary.bin_to_list(text)) do
+      parse(address)
+    else
+      _ -> :error
+    end
+  end
+
+  def parse(given, _parse_string) do
+    cond do
+      not :inet.is_ip_address(given) -> :error
+      match?({0, 0, 0, 0, 0, 0xFFFF, _, _}, given) -> {:ok, :inet.ipv4_mapped_ipv6_address(given)}
+      true -> {:ok, given}
+    end
+  end
+
+  @spec family(:inet.ip_address()) :: family
+  def family(address) when tuple_size(address) == 4, do: :inet
+  def family(address) when tuple_size(address) == 8, do: :inet6
+
+  @doc "The address that binds a socket to all addresses of the host."
+  @spec unspecified(family) :: :inet.ip_address()
+  def unspecified(:inet), do: {0, 0, 0, 0}
+  def unspecified(:inet6), do: {0, 0, 0, 0, 0, 0, 0, 0}
+
+  @spec loopback?(:inet.ip_address()) :: boolean
+  def loopback?(address), do: elem(address, 0) == 127 or address == {0, 0, 0, 0, 0, 0, 0, 1}
+
+  @spec link_local?(:inet.ip_address()) :: boolean
+  def link_local?(address), do: elem(address, 0) in 0xFE80..0xFEBF
+
+  @doc "Whether an address belongs to this host."
+  @spec local?(:inet.ip_address()) :: boolean
+  def local?(address),
+    do: loopback?(address) or Enum.any?(interfaces(family(address)), &(&1.address == address))
+
+  @doc "This host's interfaces, once for each address. Empty if a sandbox hides them."
+  @spec interfaces(family) :: [%{name: String.t(), address: :inet.ip_address(), flags: [atom]}]
+  def interfaces(family) do
+    for {:ok, interfaces} <- [:inet.getifaddrs()],
+        {name, properties} <- interfaces,
+        {:addr, address} <- properties,
+        family(address) == family,
+        do: %{name: to_string(name), address: address, flags: properties[:flags] || []}
+  end
+end

@@ -1,0 +1,271 @@
+defmodule NativeGossip.Finding.Table do
+  @moduledoc false
+  # Every finding: its code, its level, what was seen (with facts in braces) and what to do.
+  # A row names a cause only if there is proof. Otherwise it lists checks, the most likely cause first.
+  # Findings are reported in this order, so that causes come before their effects.
+
+  @host [
+    {:not_alive, :warning, "this node has no name, so it sends no heartbeats and can't connect",
+     "Start it with --name or --sname. In a release, set RELEASE_DISTRIBUTION and RELEASE_NODE"},
+    {:socket, :warning, "can't use the UDP socket {address} ({step}): {text}",
+     "Check the options port and if_addr"},
+    {:scan, :warning, "can't look up this host's {step}: {text}",
+     "If the node runs in a sandbox, allow netlink sockets"},
+    {:interface_missing, :warning, "can't join {group} on {wanted}: {text}",
+     "Correct the option multicast_if, or bring the interface up"},
+    {:no_interface, :warning,
+     "can't join {group}: no interface with an address of that family is up",
+     "Bring an interface up. A container may need the host's network"},
+    {:loopback_only, :warning,
+     "only the loopback can join {group}, so nodes on other hosts aren't found",
+     "Bring an interface up. A container may need the host's network"},
+    {:join, :warning, "can't join {group} on {interface}: {text}",
+     "Check the options multicast_addr and multicast_if"},
+    {:join_limit, :warning,
+     "can't join {group} on {missing} of {of} interfaces, including {some}: {text}",
+     "List the interfaces you need in multicast_if. On Linux, you can raise net.ipv4.igmp_max_memberships"},
+    {:send_by, :warning, "can't send to {target} on {interface}: {text}",
+     "Check this host's firewall and routes"},
+    {:send_to, :warning, "can't send to {target}: {text}",
+     "Check this host's firewall and routes"},
+    {:no_echo, :warning, "this host's own packets to {group} don't come back on {interface}",
+     "Check that this host's firewall lets UDP to the topology's port in"},
+    {:no_multicast, :warning,
+     "multicast is switched off on {interface}, and no other host is heard",
+     "Switch it on, choose another interface with multicast_if, or use seeds"}
+  ]
+
+  @packets [
+    {:undecryptable, :warning, "packets from {source} can't be decrypted with this node's secret",
+     "If the sender belongs to this cluster, give it the same secret"},
+    {:unsealed, :warning, "heartbeats from {source} are plain, but this node has a secret",
+     "Give the sender the same secret. While you introduce a secret, set seal: false"},
+    {:signature, :warning,
+     "the signature of heartbeats from {source} doesn't match this node's secret",
+     "Give the sender the same secret. If it already has it, the packets were forged or altered"},
+    {:malformed, :warning, "packets from {source} aren't heartbeats that this node can read",
+     "Check whether the sender has a secret that this node lacks, or whether another program uses the port"},
+    {:unsigned, :warning,
+     "heartbeats from {source} aren't signed, but this node expects a signature",
+     "Give the sender NativeGossip.Strategy and the secret. Stock nodes need authentication: :compatible " <>
+       "here, and a name that hasn't signed for 2 minutes"},
+    {:name_shared, :warning, "two nodes use the name {node}", "Rename one of them"},
+    {:twin, :warning, "another node at {source} uses this node's name", "Rename one of them"},
+    {:clock, :warning,
+     "the heartbeats of {node} are stamped {off_ms} {direction} this node's clock",
+     "Check the clocks of both hosts (NTP). If both are right, the heartbeats are recordings"},
+    {:stale, :warning,
+     "heartbeats from {source} are stamped more than a minute off this node's clock",
+     "Check the clocks of both hosts (NTP). If both are right, the heartbeats are recordings"},
+    {:replayed, :warning, "heartbeats from {source} were received before",
+     "Check whether the network delays and duplicates packets, or whether that host replays them"},
+    {:name, :warning, "heartbeats from {source} contain an invalid node name",
+     "Check the sender. A stock node without a name sends nonode@nohost"},
+    {:cluster, :info, "heartbeats from {source} have another cluster label",
+     "If the sender belongs to this cluster, give it the same cluster option"},
+    {:filtered, :info,
+     "heartbeats from {source} have a node name that the option allow doesn't match",
+     "If the sender belongs to this cluster, add a pattern for it"},
+    {:over_limit, :info, "packets from {source} are too long, or bring too many new node names",
+     "If the names are real, raise max_peers"}
+  ]
+
+  # What a probe finds, in the order of its steps.
+  @connection [
+    {:invalid_name, :warning, "that isn't a node name",
+     "Node names look like app@10.0.0.5 or app@host"},
+    {:own_name, :warning, "it has the same name as this node", "Rename one of them"},
+    {:name_form, :warning, "this node uses {domain}, and {host} isn't such a name",
+     "Start all nodes with --sname, or all with --name and a full host name or an address"},
+    {:not_allowed_here, :warning, "it isn't on this node's :net_kernel.allow/1 list",
+     "Pass it to :net_kernel.allow/1 on this node"},
+    {:net_kernel_busy, :warning, "this node's net_kernel didn't answer within {timeout_ms}",
+     "Before OTP 29, one slow DNS lookup can block it. Time `getent hosts HOST` for all nodes"},
+    {:connect_crashed, :warning,
+     "the topology's connect or list_nodes function crashed: {reason}",
+     "Correct the option, or leave it out to use the default"},
+    {:name_unresolved, :warning, "this host can't resolve {host}: {reason}",
+     "Add it to the DNS or to /etc/hosts, or name the node by its address, like app@10.0.0.5"},
+    {:name_loopback, :warning,
+     "its heartbeats come from {heard_from}, but its name leads to the loopback, and {obstacle}",
+     "Correct /etc/hosts on this host, or name the node by an address that other hosts can reach"},
+    {:name_elsewhere, :warning,
+     "its heartbeats come from {heard_from}, but its name leads to {address}, and {obstacle}",
+     "If these are two different hosts, correct the node's name, the DNS or /etc/hosts"},
+    {:host_unreachable, :warning, "a TCP connection to {address} fails: {reason}",
+     "Check that the host is up, then the route, the firewalls and this node's inet_dist_connect_options"},
+    {:epmd_refused, :warning, "epmd's port {epmd} refuses connections",
+     "Run `epmd -names` on that host, then check the firewalls, ERL_EPMD_PORT and ERL_EPMD_ADDRESS. " <>
+       "If the cluster runs without epmd, this VM needs the same -erl_epmd_port"},
+    {:epmd_filtered, :warning, "epmd's port {epmd} didn't answer within {timeout_ms}",
+     "Check that the firewalls let TCP to this port through, and that the host is up"},
+    {:epmd_silent, :warning,
+     "epmd at {epmd} accepted the connection, but didn't answer within {timeout_ms}",
+     "Run `epmd -names` on that host. If it hangs too, restart epmd: nodes register again by themselves"},
+    {:epmd_foreign, :warning, "{epmd} answers, but not like epmd",
+     "Find out which program listens there, and use the same ERL_EPMD_PORT on all nodes"},
+    {:epmd_module, :warning,
+     "{epmd_module}, which replaces epmd here, doesn't know the node's port: {reason}",
+     "Check what that module knows about the node"},
+    {:name_unregistered, :warning, "epmd at {epmd} doesn't know {name} (it knows {registered})",
+     "Check that the node still runs, uses this epmd rather than a container's, and has no -dist_listen false"},
+    {:port_refused, :warning, "its distribution port {endpoint} refuses connections",
+     "Check the firewalls, and that the node listens on this address (inet_dist_use_interface)"},
+    {:port_filtered, :warning,
+     "its distribution port {endpoint} didn't answer within {timeout_ms}",
+     "Check that the firewalls let it through (inet_dist_listen_min and inet_dist_listen_max fix the port), " <>
+       "and that the node isn't suspended"},
+    {:silent, :warning,
+     "{endpoint} accepted the connection, but didn't answer within {timeout_ms}",
+     "Check whether the node is suspended (`ps` shows state T), overloaded, or waiting for the DNS"},
+    {:closed, :warning, "{endpoint} closed the connection at the start of the handshake",
+     "Read the other node's log"},
+    {:tls_there, :warning, "it uses TLS, and this node doesn't",
+     "Start all nodes with -proto_dist inet_tls, or none"},
+    {:tls_here, :warning, "this node uses TLS, and the other one doesn't",
+     "Start all nodes with -proto_dist inet_tls, or none"},
+    {:tls_both, :warning, "the TLS handshake failed: {reason}",
+     "Compare the certificates and the -ssl_dist_optfile of both nodes"},
+    {:not_a_node, :warning, "{endpoint} answers, but not like an Erlang node",
+     "Find out which program listens there. It may have taken the port after the node stopped"},
+    {:other_node, :warning, "the node at {endpoint} is {answered_as}",
+     "Check where the host name leads. Each container needs its own address or port"},
+    {:old_release, :warning, "its Erlang/OTP release is too old for this node",
+     "Upgrade it: OTP 26 and later only connect to OTP 24 and later"},
+    {:not_allowed, :warning, "it refuses this node",
+     "Pass this node to :net_kernel.allow/1 there. If it has no such list, this node's OTP is too old for it"},
+    {:cookie, :warning, "the nodes have different cookies", "Give both nodes the same cookie"},
+    {:kept_apart, :warning,
+     "`global` closed the connection because two nodes can't reach each other",
+     "Search all logs for \"overlapping partitions\", and repair the link between the nodes named there"},
+    {:disconnected, :warning,
+     "this node keeps closing the connection, and `global` logged no reason",
+     "Look for calls to Node.disconnect/1, for example in another libcluster strategy. " <>
+       "If Logger hides warnings, it may still be `global`"},
+    {:timed_out, :warning,
+     "Erlang gave up after {timeout_ms}, although {endpoint} answers a probe",
+     "Check that the other node can connect back, then look for slow DNS lookups and overloaded hosts"},
+    {:unknown, :warning,
+     "the cause is unknown. The name, the address and the port {endpoint} are right",
+     "Search the other node's log for \"Invalid challenge reply\" (the cookie) and \"disallowed node\""},
+    {:probe_failed, :warning, "the probe itself failed: {reason}",
+     "Please report this, unless the reason says what to do"},
+    {:reachable, :info, "{node} answers at {endpoint}. The cookie wasn't tried",
+     "Connect with Node.connect/1"},
+    {:connected, :info, "{node} is connected", "Nothing to do"}
+  ]
+
+  @network [
+    {:no_answer, :warning, "{node} didn't answer within {timeout_ms}",
+     "Check whether it is suspended, overloaded or cut off"},
+    {:failed, :warning, "{node} couldn't report its peers: {reason}", "Read its log"},
+    {:name_forms, :warning, "some nodes have long names ({long}), others short ones ({short})",
+     "Start all nodes with --name, or all with --sname"},
+    {:not_connected, :warning, "unable to connect to {node}, although its heartbeats arrive",
+     "If this lasts, NativeGossip.Probe.run/1 finds the cause. By default, the strategy runs it for you"},
+    {:hears_nobody, :warning, "{node} doesn't hear any other node",
+     "Check its secret, its multicast_if, and that its firewall lets UDP in"},
+    {:heard_by_nobody, :warning, "no other node hears {node}",
+     "Check its secret, its multicast_if, and that its firewall lets UDP out"},
+    {:one_way, :warning, "{node} is heard by {others}, but doesn't hear them",
+     "Check that its firewall lets their UDP packets in, then the switch (IGMP snooping)"},
+    {:not_heard, :warning, "{node} doesn't hear {others}, although other nodes do",
+     "Check that its firewall lets their UDP packets in, then the switch (IGMP snooping)"},
+    {:apart, :warning, "no heartbeats pass between {node} and {others}",
+     "Compare their options, then test the path with `mix native_gossip.doctor --to HOST`"},
+    {:lossy, :warning, "{missing} of {of} packets from {sender} were lost",
+     "Unless the link was down for a while, look for a bad cable, a full queue or weak Wi-Fi"},
+    {:multicast_lost, :warning, "{host} receives unicast, but not packets sent to {target}",
+     "Check the firewalls and the switch (IGMP snooping needs a querier), or use seeds"},
+    {:unicast_lost, :warning, "{host} receives packets sent to {target}, but not unicast",
+     "If you use seeds, let UDP to this port through the firewalls"},
+    {:to_unanswered, :warning, "no doctor answers at {host}: {reason}",
+     "Run `mix native_gossip.doctor --answer` there. If it is running, check the address and the firewalls"},
+    {:fell_silent, :warning, "{node} is connected, but its heartbeats have stopped",
+     "Check that its strategy runs, then the firewalls and the switch (IGMP snooping needs a querier)"},
+    {:not_asked, :warning, "{asker} isn't connected to {others}, although other nodes see them",
+     "Draw the map from one of those nodes too"},
+    {:fault, :warning, "{text}", "Read that node's log"},
+    {:refuses, :info, "packets are refused: {text}", "Read that node's log"},
+    {:hidden, :info, "{node} is a hidden node, so Node.list/0 doesn't show it",
+     "If that isn't intended, start it without -hidden"},
+    {:stock_or_none, :info, "{node} doesn't have native_gossip, so its peers are unknown",
+     "Nothing to do if it runs the stock strategy"},
+    {:no_topology, :info, "{node} doesn't run this topology ({reason})",
+     "If it should, compare the topology names"},
+    {:gone, :info, "no longer heard or connected: {others}",
+     "Nothing to do if they were stopped"},
+    {:alone, :info, "no other node is heard",
+     "Check that another node runs with a name and the same port and multicast_addr. " <>
+       "Then test the path with `mix native_gossip.doctor --to HOST`"}
+  ]
+
+  @config [
+    {:seeds, :warning, "can't reach {failing} of {of} seeds, including {some}: {text}",
+     "Check that nodes run there, then the routes and the firewalls"},
+    {:seed_unresolved, :warning, "can't resolve the seed {name}: {reason}",
+     "Correct the option seeds or the DNS"},
+    {:seeds_cut, :warning,
+     "the seeds have more than {max} addresses, and the rest get no heartbeats",
+     "List fewer hosts, or a broadcast address"},
+    {:bound_to_one_address, :warning,
+     "the socket is bound to {address}, so it receives no multicast",
+     "Remove if_addr, and choose the interface with multicast_if"},
+    {:broadcast_to_group, :warning, "broadcast_only is set, but {group} is a multicast group",
+     "Set multicast_addr to the network's broadcast address"},
+    {:unused_interfaces, :warning, "multicast_if has no effect with broadcast_only",
+     "Remove it: the broadcast address determines the interface"},
+    {:same_topology, :warning,
+     "topology {other} on this node has the same group, port and secret", "Remove one of them"},
+    {:secret_nil, :warning, "secret is nil, so heartbeats are plain",
+     "Read it with System.fetch_env!/1, or remove the option if you want plain heartbeats"},
+    {:secret_padded, :warning,
+     "a secret starts or ends with whitespace, which counts as part of it",
+     "If it comes from a file, apply String.trim/1 on all nodes"},
+    {:secret_several_lines, :warning, "a secret has several lines",
+     "Check that its variable or file doesn't contain other output of a command"},
+    {:secret_short, :warning, "a secret is shorter than 16 bytes, so it can be guessed offline",
+     "Generate one with `mix native_gossip.gen.secret`"},
+    {:cookie_weak, :warning, "the cookie looks generated by Erlang, which makes it easy to crack",
+     "Set your own on all nodes (`openssl rand -hex 32`), or set authentication: :required"}
+  ]
+
+  @type group :: :host | :packets | :connection | :network | :config
+  @type row :: {code :: atom, :info | :warning, seen :: String.t(), fix :: String.t()}
+
+  # The specs would otherwise have to repeat every code.
+  @dialyzer :no_underspecs
+
+  @spec rows(group | :all) :: [row]
+  def rows(:host), do: @host
+  def rows(:packets), do: @packets
+  def rows(:connection), do: @connection
+  def rows(:network), do: @network
+  def rows(:config), do: @config
+  def rows(:all), do: @host ++ @packets ++ @connection ++ @network ++ @config
+
+  @spec codes(group | :all) :: [atom]
+  def codes(group), do: Enum.map(rows(group), &elem(&1, 0))
+
+  @spec row(code :: atom) :: row
+  def row(code), do: List.keyfind!(rows(:all), code, 0)
+
+  @spec markdown(group | :all) :: String.t()
+  def markdown(group) do
+    lines =
+      for {code, level, seen, fix} <- rows(group),
+          do: "| `#{code}` | #{level} | #{String.replace(seen, ~r/{\w+}/, "…")} | #{fix} |\n"
+
+    "| code | level | what was seen | what to do |\n|---|---|---|---|\n#{lines}"
+  end
+
+  @doc "More specific advice than the row's, for an OS and its error number."
+  @spec hint(code :: atom, os :: atom, errno :: term) :: String.t() | nil
+  def hint(_code, _os, 24), do: "Raise the limit of open files (ulimit -n)"
+
+  def hint(:socket, :linux, 98),
+    do: "Stop the program that holds the port, or choose another port on all nodes"
+
+  def hint(:socket, :linux, 99), do: "Set if_addr to an address of this host, or remove it"
+  def hint(_code, _os, _errno), do: nil
+end

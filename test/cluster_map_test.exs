@@ -1,0 +1,109 @@
+defmodule NativeGossip.ClusterMapTest do
+  use ExUnit.Case, async: true
+
+  import NativeGossip.Test.Answers
+
+  alias NativeGossip.ClusterMap
+
+  @a "a@10.0.0.5"
+  @b "b@10.0.0.6"
+  @c "c@10.0.0.7"
+
+  defp found(replies), do: Enum.map(map(replies).findings, &{&1.code, &1.nodes})
+
+  # Three connected nodes, and what each of them hears.
+  defp three(hears) do
+    for {name, peers} <- Enum.zip([@a, @b, @c], hears),
+        do: answer(name, peers, connected: [@a, @b, @c] -- [name])
+  end
+
+  defp cluster(size, hears?) do
+    for a <- 1..size,
+        do: answer("n#{100 + a}@h", for(b <- 1..size, a != b, hears?.(a, b), do: "n#{100 + b}@h"))
+  end
+
+  test "comparing what nodes hear shows which end of a link is at fault" do
+    for {hears, expected} <- [
+          {[[@b, @c], [@a, @c], [@a, @b]], []},
+          {[[@b, @c], [@c], [@a, @b]], one_way: [@b, @a]},
+          {[[@b, @c], [peer(@a, heard_ms: 31_000), @c], [@a, @b]], one_way: [@b, @a]},
+          {[[@c], [@c], [@a, @b]], apart: [@a, @b]},
+          {[[@b, @c], [], [@a, @b]], hears_nobody: [@b]},
+          {[[@c], [@a, @c], [@a]], heard_by_nobody: [@b]}
+        ],
+        do: assert(found(three(hears)) == expected)
+
+    assert length(found(cluster(200, &(&1 > 100 == &2 > 100)))) == 100
+  end
+
+  test "a node is only missed if it is known to send" do
+    stock = reply(@c, :stock_or_none)
+    assert found(three([[@b], [@a]]) ++ [stock]) == [stock_or_none: [@c]]
+    assert found(three([[@b, @c], [@a]]) ++ [stock]) == [not_heard: [@b, @c], stock_or_none: [@c]]
+    assert found(three([[@b], [@a]]) ++ [answer(@c, [@a, @b], draining: true)]) == []
+  end
+
+  test "a node whose peers are unknown has a finding that says why" do
+    for {other, code, complete?} <- [
+          {reply(@b, :no_answer), :no_answer, false},
+          {reply(@b, :from_a_newer_version), :failed, false},
+          {%{reply(@b, :answered) | answer: :nonsense}, :failed, false},
+          {answer(@b, [], runs: false), :no_topology, true}
+        ] do
+      assert found([answer(@a, []), other]) == [{code, [@b]}]
+      assert ClusterMap.complete?(map([answer(@a, []), other])) == complete?
+    end
+
+    assert found([answer(@a, [peer(@b, heard_ms: 99_000)], connected: [])]) == [gone: [@b]]
+    b = answer(@b, [@a], connected: [@a, @c], hidden: ["console@h"])
+    assert found([answer(@a, [@b]), b]) == [not_asked: [@c]]
+  end
+
+  test "a finding that several nodes report appears once" do
+    cookie = [findings: [record(code: "cookie", nodes: [@c], seen: "seen", fix: "Fix")]]
+    map = map([answer(@a, [@b], cookie), answer(@b, [@a], cookie)])
+
+    assert [%{code: :cookie, kind: :not_connected, nodes: [@a, @b, @c], note: false}] =
+             map.findings
+
+    assert "#{map}" =~ "- on #{@a}, #{@b}: [cookie] seen. Fix"
+  end
+
+  test "answers of older and newer versions are read as far as they are understood" do
+    lossy = peer(@b, received: 7, missing: 3)
+    older = answer(@a, [lossy], connected: [], faults: ["no socket"], refused: ["3 twin"])
+    assert Keyword.keys(found([older])) == [:not_connected, :lossy, :fault, :refuses]
+
+    findings = [record(code: "new", seen: String.duplicate("x", 9_000)), %{}, 7]
+
+    newer =
+      answer(@a, [], hears: [peer(@b, loss: "none"), 7], connected: [1 | 2], findings: findings)
+
+    assert %{findings: [%{code: :fault, seen: seen}], nodes: [a, _b]} = map([newer])
+    assert {byte_size(seen), a.connected, a.hears[@b].loss} == {600, [], nil}
+  end
+
+  test "the example in the docs is what IEx prints, and HTML and JSON say the same" do
+    {:docs_v1, _, _, _, %{"en" => docs}, _, _} = Code.fetch_docs(ClusterMap)
+    [_, example] = Regex.run(~r/```text\n(.+?)\n```/s, docs)
+    map = map(three([[@b, @c], [@c], [@a, @b]]))
+    assert inspect(map) =~ example
+    assert ClusterMap.html(map) =~ ~r/<li>\[one_way\].*<td class="deaf" title="#{@a}">/s
+    assert ClusterMap.json(map) =~ ~r/"complete":true.*"code":"one_way".*"hears":\[{/
+  end
+
+  test "a large map draws the nodes with findings, in two characters for each pair" do
+    text = ClusterMap.text(map(cluster(200, &({&1, &2} != {200, 2}))))
+    assert text =~ "200 nodes, 200 answered, 64 drawn"
+    assert text =~ ~r/^64 n300@h  0 !x(0 ){61}\.$/m
+  end
+
+  test "text from other nodes can't control a terminal or a browser" do
+    evil = "<script>\e[2J\u202E\"@h"
+    findings = [record(seen: evil, fix: evil)]
+    peers = [peer(evil, interface: evil), peer(<<255, "@h">>)]
+    map = map([answer(@a, peers, version: evil, findings: findings)])
+    refute ClusterMap.text(map) =~ ~r/\e|\x{202E}/u
+    refute ClusterMap.html(map) =~ ~r/<script|"@h/
+  end
+end

@@ -1,0 +1,128 @@
+defmodule NativeGossip.FindingsTest do
+  @moduledoc "From events and states to sentences."
+  use ExUnit.Case, async: true
+
+  alias NativeGossip.{Diagnosis, Doctor, Events, Finding, Log, Native, Peer, Probe, Status}
+
+  @ip {10, 0, 0, 6}
+  @eth0 %{name: "eth0", index: 2, address: {10, 0, 0, 5}}
+
+  defp result(cause, changes \\ []) do
+    facts =
+      [name: "b", host: "b.lan", domain: :shortnames, address: @ip, heard_from: {10, 0, 0, 7}] ++
+        [epmd_port: 4369, port: 9100, epmd_module: MyEpmd, obstacle: :name_unregistered] ++
+        [answered_as: "c@b.lan", reason: :timeout]
+
+    %Probe.Result{node: :"b@b.lan", cause: cause, facts: struct!(Probe.Facts, facts ++ changes)}
+  end
+
+  # An event with only the fields that are documented for it.
+  defp sentence(name, changes) do
+    examples =
+      [node: "b@h", source: {@ip, 1}, target: {@ip, 1}, address: {@ip, 1}, group: @ip] ++
+        [cause: :twin, fault: :join, warning: :secret_nil, probe: result(:cookie), step: :bind] ++
+        [wanted: {:name, "eth9"}, reason: :down, some: [@eth0], text: "no", name: "app"] ++
+        [heartbeat_form: :plain, addresses: [@ip], connected: [:b@h], outcome: :error] ++
+        [interface: if(name == :heartbeat_received, do: "eth0", else: @eth0)]
+
+    {always, optional} = Events.fields(name)
+    Events.sentence(name, Map.new(always ++ optional, &{&1, (changes ++ examples)[&1] || 2}))
+  end
+
+  test "every event, fault, refusal and cause has a sentence without gaps" do
+    rust = Native.names()
+    assert rust.events -- Events.names() == [:probe_due]
+    causes = Finding.Table.codes(:connection)
+
+    events =
+      Enum.map(Events.names(), &{&1, []}) ++
+        Enum.map(rust.faults, &{:fault_raised, fault: &1}) ++
+        Enum.map(rust.refusals, &{:packets_refused, cause: &1}) ++
+        Enum.map(causes, &{:connect_failed, probe: result(&1)})
+
+    for {name, fields} <- events, do: refute(sentence(name, fields) =~ ~r/[{}]|  |: nil\b/)
+  end
+
+  test "every warning about a state is a finding" do
+    for name <- Events.names() -- [:cluster_awaited], Events.level(name, %{}) == :warning do
+      assert sentence(name, []) =~ ~r/^\[\w+\] /
+    end
+  end
+
+  test "a sentence has the facts, and text from the network is escaped and cut" do
+    assert Probe.finding(result(:name_elsewhere, registered: ["c", "d\n"])).seen ==
+             ~S|no connection to :"b@b.lan": its heartbeats come from 10.0.0.7, but its name leads to | <>
+               ~S|10.0.0.6, and epmd at 10.0.0.6:4369 doesn't know b (it knows c, d\x{A})|
+
+    for reason <- [List.duplicate(:x, 10_000), String.duplicate("x", 10_000), {:a, make_ref()}],
+        do: assert(byte_size("#{Probe.finding(result(:probe_failed, reason: reason))}") < 500)
+  end
+
+  test "an OS error names no cause that it doesn't prove" do
+    assert sentence(:fault_raised, fault: :socket, code: 98) =~ "the program that holds the port"
+    refute sentence(:fault_raised, fault: :socket, code: 13) =~ "1023"
+    assert sentence(:fault_raised, fault: :send_to, code: 1) =~ ": no. Check this host's firewall"
+  end
+
+  defp codes(peers, status \\ []) do
+    status = struct(Status, [interval_ms: 5_000, faults: [], last_refused: %{}] ++ status)
+
+    peers =
+      for peer <- peers, do: struct(Peer, [name: "b@h", state: :connected, heard_ms: 9] ++ peer)
+
+    Enum.map(Diagnosis.of_topology(status, peers, %{}, []), & &1.code)
+  end
+
+  test "a peer has a finding from each threshold on" do
+    for {code, fine, wrong} <- [
+          {:fell_silent, [heard_ms: 30_000], [heard_ms: 30_001]},
+          {:lossy, [received: 96, missing: 4], [received: 95, missing: 5]},
+          {:lossy, [received: 1, missing: 2], [received: 1, missing: 3]},
+          {:clock, [clock_ms: 60_000], [clock_ms: -60_001]},
+          {:name_shared, [shared_ms: 30_001], [shared_ms: 30_000]},
+          {:not_connected, [state: :announced], [state: :announced, unreachable: true]}
+        ],
+        do: assert({codes([fine]), codes([wrong])} == {[], [code]})
+
+    assert codes([[heard_ms: 200_000]], interval_ms: 40_000) == []
+
+    assert codes([[], [state: :leaving, heard_ms: 99_000], [state: :down, heard_ms: 99_000]]) ==
+             []
+
+    assert length(codes(List.duplicate([unreachable: true], 4_000))) == 32
+  end
+
+  test "a refusal is a finding while it lasts, and explains why no node is heard" do
+    refused = &[last_refused: %{unsealed: %{source: {@ip, 1}, ms: &1}}]
+    assert codes([], refused.(100)) == [:unsealed]
+    assert codes([], refused.(31_000)) == [:alone]
+  end
+
+  test "a state that changes all day takes 17 log lines, and one that stays takes one" do
+    for {state_at, lines} <- [{& &1, 17}, {fn _ -> :same end, 1}] do
+      {logged, _} =
+        Enum.map_reduce(0..86_400_000//5_000, nil, &Log.throttle(&2, state_at.(&1), &1))
+
+      assert Enum.count(logged, & &1) == lines
+    end
+  end
+
+  # Through apply/3, because direct calls warn.
+  test "the deprecated names still work" do
+    finding = Probe.finding(result(:cookie))
+
+    for module <- [Probe.Cause, Probe.Explanation],
+        do: assert(apply(module, :sentence, [result(:cookie)]) == to_string(finding))
+
+    for module <- [Probe.Cause, Doctor.Kind],
+        name <- apply(module, :all, []) -- [:not_alive],
+        do: assert(apply(module, :table, []) =~ apply(module, :remedy, [name]))
+
+    assert %{kind: :unconnectable, cause: :cookie} = Doctor.Finding.from(finding)
+
+    for group <- [:host, :packets], code <- Finding.Table.codes(group) do
+      {kind, expected} = Doctor.Kind.of(code)
+      assert apply(Doctor.Kind, :expected, [kind]) == expected
+    end
+  end
+end

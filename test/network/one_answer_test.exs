@@ -1,0 +1,122 @@
+defmodule NativeGossip.Network.OneAnswer do
+  @moduledoc "For a fault between real hosts, log, status, doctor and map give the same code and the same sentence."
+  import ExUnit.Assertions
+
+  alias NativeGossip.Dev.{Await, Beam}
+  alias NativeGossip.{Doctor, Finding}
+  alias NativeGossip.Test.Lan
+
+  def assert_one_answer(beam, code) do
+    logged = fn -> Enum.find(Lan.lines(beam), &String.starts_with?(&1, "[#{code}] ")) end
+    line = Await.until("#{code} is logged", logged, & &1, within: 120_000)
+
+    for view <- [
+          Beam.call(beam, NativeGossip, :status, [:lan]),
+          Beam.call(beam, NativeGossip, :map, [:lan]),
+          Beam.call(beam, Doctor, :run, [[seconds: 1]])
+        ] do
+      assert Enum.map(view.findings, &{&1.code, Finding.sentence(&1)}) == [{code, line}]
+      assert to_string(view) =~ line
+    end
+  end
+end
+
+defmodule NativeGossip.Network.OneAnswerTest do
+  use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
+
+  import NativeGossip.Network.OneAnswer
+
+  alias NativeGossip.Dev.{Await, Beam, Mesh}
+  alias NativeGossip.Test.{Clock, Lan, Requirement}
+  alias NativeGossip.Test.Network.Filter
+
+  @secret "the secret of this test"
+
+  setup %{network: network} do
+    [here, there] = Enum.map(1..2, &Lan.host(network, &1))
+    %{here: here, there: there, one: Lan.beam(here)}
+  end
+
+  test "a closed distribution port", %{here: here, there: there, one: one} do
+    other = Lan.beam(there, args: ~w(-kernel inet_dist_listen_min 9100))
+    Filter.guard_port(there, 9100, "reject with tcp reset")
+    Filter.refuse_connections(here)
+    Enum.each([one, other], &Lan.join(&1, []))
+    assert_one_answer(one, :port_refused)
+  end
+
+  test "different cookies, until they are corrected", %{there: there, one: one} do
+    other = Lan.beam(there, cookie: "another")
+    Enum.each([one, other], &Lan.join(&1, []))
+    assert_one_answer(one, :cookie)
+
+    Beam.call(other, Node, :set_cookie, [:native_gossip])
+    Mesh.await([one, other])
+    assert Beam.call(one, NativeGossip.Doctor, :run, [[seconds: 1]]).findings == []
+    assert Beam.call(one, NativeGossip, :status, [:lan]).findings == []
+  end
+
+  test "different secrets", %{there: there, one: one} do
+    Lan.join(one, secret: @secret)
+    Lan.join(Lan.beam(there), secret: "another " <> @secret)
+    assert_one_answer(one, :undecryptable)
+  end
+
+  test "a name with the wrong address", %{here: here, there: there, one: one} = context do
+    other = Lan.beam(%{there | address: Lan.host(context.network, 3).address})
+    Filter.refuse_connections(here)
+    Enum.each([one, other], &Lan.join(&1, []))
+    assert_one_answer(one, :name_elsewhere)
+  end
+
+  test "a firewall that drops UDP", %{here: here, one: one} do
+    Filter.drop_udp(here, :input, 45_892)
+    Lan.join(one, [])
+    assert_one_answer(one, :no_echo)
+  end
+
+  @tag :tmp_dir
+  @tag skip: Requirement.refusing_filter() || Requirement.faketime()
+  test "a wrong clock is found by a doctor outside the cluster too", context do
+    other = Lan.beam(context.there, env: Clock.env(Clock.new(context.tmp_dir, "-780")))
+    Enum.each([context.one, other], &Lan.join(&1, secret: @secret))
+
+    [line | _] =
+      Await.until("it is logged", fn -> Lan.lines(context.one, :warning) end, &(&1 != []))
+
+    report = Lan.doctor(Lan.beam(context.here, name: nil), config: [secret: @secret])
+    assert Enum.map(report.findings, &{&1.code, "#{&1}"}) == [clock: line]
+  end
+end
+
+defmodule NativeGossip.Network.OneSlowAnswerTest do
+  @moduledoc "These wait for Erlang's timeouts, so they run alongside the others."
+  use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
+
+  import NativeGossip.Network.OneAnswer
+
+  alias NativeGossip.Dev.{Await, Beam, Mesh}
+  alias NativeGossip.Test.Lan
+  alias NativeGossip.Test.Network.Filter
+
+  test "an epmd that doesn't answer", %{network: network} do
+    hosts = Enum.map(1..2, &Lan.host(network, &1))
+    [one, _] = beams = Enum.map(hosts, &Lan.beam/1)
+    Enum.each(hosts, &Filter.guard_port(&1, 4369, "drop"))
+    Enum.each(beams, &Lan.join(&1, []))
+    assert_one_answer(one, :epmd_filtered)
+  end
+
+  test "nodes that `global` keeps apart", %{network: network} do
+    [first, second, _] = hosts = Enum.map(1..3, &Lan.host(network, &1))
+    beams = Enum.map(hosts, &Lan.beam(&1, args: ~w(-kernel net_ticktime 4), connect_all: true))
+    Enum.each(beams, &Lan.join(&1, []))
+    Mesh.await(beams)
+    Filter.block_tcp(first, second)
+    logged? = fn beam -> Enum.any?(Lan.lines(beam), &(&1 =~ "[kept_apart]")) end
+    one = Await.until("it is logged", fn -> Enum.find(beams, logged?) end, & &1, within: 120_000)
+
+    for view <- [Beam.call(one, NativeGossip, :status, [:lan]), Lan.doctor(one)],
+        do: assert(:kept_apart in Enum.map(view.findings, & &1.code))
+  end
+end
