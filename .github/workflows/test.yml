@@ -38,6 +38,7 @@ jobs:
         with:
           otp-version: "28"
           elixir-version: "1.19"
+      - run: cargo clippy --workspace --all-targets --locked -- -D warnings
       - run: cargo test --workspace --locked
       - run: mix deps.get
       - run: mix test test/options_test.exs test/start_test.exs test/strategy_test.exs test/status_test.exs

@@ -113,6 +113,8 @@ pub struct ScannedAddress {
     pub interface: InterfaceAddress,
     /// True if the system doesn't say.
     pub is_up: bool,
+    /// True for the tunnels of most VPNs.
+    pub is_point_to_point: bool,
 }
 
 /// How a datagram came. `None` stands for what the system doesn't say.

@@ -14,7 +14,7 @@ pub(crate) fn list() -> io::Result<Vec<ScannedAddress>> {
         let interface =
             InterfaceAddress { index: found.index?, address: found.addr.ip(), name: found.name };
         let is_up = is_up(&found.oper_status, cfg!(windows));
-        Some(ScannedAddress { interface, is_up })
+        Some(ScannedAddress { interface, is_up, is_point_to_point: found.is_p2p })
     });
     Ok(found.collect())
 }

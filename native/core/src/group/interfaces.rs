@@ -27,8 +27,9 @@ struct Host<'a> {
 
 /// Chooses interfaces. `routed` is the address from which the system would send to the group.
 ///
-/// A VPN may take the route, but the other nodes are still on the local network. So the names in `remembered`, to
-/// which the route led before, stay chosen whenever they are up.
+/// A VPN may take the route, but the other nodes are still on the local network. So a route into a point-to-point
+/// tunnel counts as no route. Other VPNs look like Ethernet, so the names in `remembered`, to which the route led
+/// before, stay chosen whenever they are up.
 pub(super) fn choose(
     wanted: &InterfaceSelection,
     group: IpAddr,
@@ -82,7 +83,8 @@ impl Host<'_> {
 
     fn by_route(&self, remembered: &[String]) -> Chosen {
         let mut chosen = self.all();
-        if self.routed.is_some() {
+        let routed = self.found.iter().find(|f| Some(f.interface.index) == self.routed);
+        if routed.is_some_and(|routed| !routed.is_point_to_point) {
             chosen.interfaces.retain(|i| remembered.iter().any(|name| name == device(&i.name)));
         }
         chosen

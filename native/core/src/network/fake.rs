@@ -44,11 +44,12 @@ impl FakeNetwork {
         network
     }
 
-    /// From now on the host has these interfaces, all of them up.
+    /// From now on the host has these interfaces, all of them up. Those named `utun…` are point-to-point.
     pub(crate) fn has(&mut self, interfaces: &[InterfaceAddress]) {
         let up = |interface: &InterfaceAddress| {
+            let is_point_to_point = interface.name.starts_with("utun");
             let interface = interface.clone();
-            ScannedAddress { interface, is_up: true }
+            ScannedAddress { interface, is_up: true, is_point_to_point }
         };
         self.addresses = interfaces.iter().map(up).collect();
     }

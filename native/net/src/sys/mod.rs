@@ -40,13 +40,16 @@ pub(crate) fn join(
     group: IpAddr,
     interface: &InterfaceAddress,
 ) -> io::Result<()> {
-    let socket = SockRef::from(socket);
-    let joined = match group {
-        IpAddr::V4(group) => system::join_v4(&socket, &group, interface),
-        IpAddr::V6(group) => socket.join_multicast_v6(&group, interface.index),
+    let options = SockRef::from(socket);
+    let join = || match group {
+        IpAddr::V4(group) => system::join_v4(&options, &group, interface),
+        IpAddr::V6(group) => options.join_multicast_v6(&group, interface.index),
     };
-    match joined {
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse => Ok(()),
+    match join() {
+        // A membership from before the interface changed may be dead. If it can't be left, it has to do.
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+            leave(socket, group, interface).map_or(Ok(()), |()| join())
+        }
         joined => joined,
     }
 }
@@ -65,7 +68,10 @@ pub(crate) fn leave(
 
 #[cfg(test)]
 mod tests {
-    use std::{io::ErrorKind, net::SocketAddr};
+    use std::{
+        io::ErrorKind,
+        net::{Ipv4Addr, SocketAddr},
+    };
 
     use native_gossip_core::{InterfaceSelection, NetworkConfig};
 
@@ -74,7 +80,7 @@ mod tests {
 
     /// As many as Linux receives by one call.
     const MANY: usize = 64;
-    const LOCAL: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
+    const LOCAL: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
     /// A socket that receives, one that sends, and the address of the first.
     fn sockets() -> (UdpSocket, std::net::UdpSocket, SocketAddr) {
@@ -132,7 +138,22 @@ mod tests {
         }
     }
 
-    #[cfg(not(windows))]
+    /// A membership for another source stands in for one that the system still lists, but no longer serves.
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn joining_replaces_a_membership_that_was_left_behind() {
+        let (group, address) = (Ipv4Addr::new(233, 252, 1, 37), Ipv4Addr::LOCALHOST);
+        let loopback = InterfaceAddress { name: "lo".into(), index: 1, address: LOCAL };
+        let socket = UdpSocket::bind((group, 0).into()).expect("a free port");
+        let other_source = Ipv4Addr::new(127, 0, 0, 9);
+        SockRef::from(&socket).join_ssm_v4(&other_source, &group, &address).expect("joined");
+
+        join(&socket, group.into(), &loopback).expect("joined again");
+        let target = socket.local_addr().expect("it is bound");
+        send_by(&socket, &loopback, b"echo", target).expect("sent");
+        assert_eq!(batches(&socket, &mut Headers::new(), MANY).0, [[4]]);
+    }
+
     #[test]
     fn a_datagram_that_is_too_long_is_recognized_by_its_length() {
         let (socket, sender, to) = sockets();

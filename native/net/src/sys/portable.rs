@@ -11,7 +11,10 @@ use native_gossip_core::InterfaceAddress;
 use socket2::{SockRef, Socket};
 
 use super::{BUFFER, RecvMeta};
-use crate::poller::Poller;
+use crate::{interfaces, poller::Poller};
+
+/// Room for any datagram: Windows returns an error instead of the start of one that doesn't fit.
+const LONGEST: usize = 1 << 16;
 
 pub(crate) fn prepare(_socket: &Socket, _group: IpAddr) {}
 
@@ -40,7 +43,24 @@ pub(super) fn leave_v4(
     group: &Ipv4Addr,
     interface: &InterfaceAddress,
 ) -> io::Result<()> {
-    socket.leave_multicast_v4(group, address_v4(interface)?)
+    socket.leave_multicast_v4(group, &leave_by(interface, cfg!(windows))?)
+}
+
+/// How to name an interface whose address may have changed since the join.
+///
+/// Windows reads 0.x.x.x as an index. Given an address that is gone, macOS and FreeBSD would drop the socket's first
+/// membership in the group, on whichever interface that is.
+fn leave_by(interface: &InterfaceAddress, is_windows: bool) -> io::Result<Ipv4Addr> {
+    let address = *address_v4(interface)?;
+    if is_windows {
+        Ok(interface.index.into())
+    } else if address.is_unspecified()
+        || interfaces::list()?.iter().any(|f| f.interface == *interface)
+    {
+        Ok(address)
+    } else {
+        Err(io::ErrorKind::AddrNotAvailable.into())
+    }
 }
 
 fn address_v4(interface: &InterfaceAddress) -> io::Result<&Ipv4Addr> {
@@ -85,13 +105,13 @@ impl Headers {
 }
 
 pub(crate) struct Receiver {
-    buffer: Box<[u8; BUFFER]>,
+    buffer: Vec<u8>,
     last: Option<(RecvMeta, usize)>,
 }
 
 impl Receiver {
     pub(crate) fn new() -> Self {
-        Self { buffer: Box::new([0; BUFFER]), last: None }
+        Self { buffer: vec![0; LONGEST], last: None }
     }
 
     pub(crate) fn datagrams(&self) -> impl Iterator<Item = (&RecvMeta, &[u8])> {
@@ -110,16 +130,41 @@ impl Receiver {
             Err(error) if cfg!(windows) => return Err(windows_error(error)),
             received => received?,
         };
-        self.last = Some((RecvMeta { source, destination: None, interface: None }, length));
+        self.last =
+            Some((RecvMeta { source, destination: None, interface: None }, length.min(BUFFER)));
         Ok(true)
     }
 }
 
-/// Windows reports errors of one datagram like those of the socket: it is longer than the buffer (WSAEMSGSIZE), or an
-/// earlier one didn't arrive (WSAENETRESET). The next call may succeed.
+/// Windows reports that an earlier datagram didn't arrive (WSAENETRESET) like an error of the socket.
+/// The next call may succeed.
 fn windows_error(error: io::Error) -> io::Error {
     match error.raw_os_error() {
-        Some(10040 | 10052) => io::ErrorKind::ConnectionReset.into(),
+        Some(10052) => io::ErrorKind::ConnectionReset.into(),
         _ => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn loopback() -> InterfaceAddress {
+        let mut all = interfaces::list().expect("a list").into_iter().map(|found| found.interface);
+        all.find(|interface| interface.address == Ipv4Addr::LOCALHOST).expect("a loopback")
+    }
+
+    #[test]
+    fn unix_only_leaves_by_an_address_that_the_interface_still_has() {
+        let gone = InterfaceAddress { address: [192, 0, 2, 1].into(), ..loopback() };
+        let moved = InterfaceAddress { index: 260, ..loopback() };
+        let named = [loopback(), gone, moved].map(|interface| leave_by(&interface, false).ok());
+        assert_eq!(named, [Some(Ipv4Addr::LOCALHOST), None, None]);
+    }
+
+    #[test]
+    fn windows_leaves_by_index() {
+        let gone = InterfaceAddress { index: 260, address: [192, 0, 2, 1].into(), ..loopback() };
+        assert_eq!(leave_by(&gone, true).ok(), Some(Ipv4Addr::new(0, 0, 1, 4)));
     }
 }

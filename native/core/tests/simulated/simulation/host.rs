@@ -241,8 +241,11 @@ impl Network for Port<'_> {
     fn interfaces(&mut self) -> Result<Vec<ScannedAddress>, SystemError> {
         self.host.answer(Call::Scan)?;
         let existing = self.host.interfaces.iter().filter(|interface| interface.exists);
-        let scanned =
-            |i: &Interface| ScannedAddress { interface: i.address.clone(), is_up: i.is_up };
+        let scanned = |i: &Interface| ScannedAddress {
+            interface: i.address.clone(),
+            is_up: i.is_up,
+            is_point_to_point: false,
+        };
         Ok(existing.map(scanned).collect())
     }
 
