@@ -64,6 +64,21 @@ defmodule NativeGossip.FindingsTest do
     assert sentence(:fault_raised, fault: :send_to, code: 1) =~ ": no. Check this host's firewall"
   end
 
+  test "macOS and Windows get their own advice" do
+    facts = [target: {@ip, 1}, address: {@ip, 1}, interface: @eth0, step: :bind, text: "no"]
+
+    for {os, code, error, advice} <- [
+          {{:unix, :darwin}, :send_by, [code: 65], "Local Network"},
+          {{:unix, :darwin}, :send_to, [posix: :ehostunreach], "Local Network"},
+          {{:win32, :nt}, :socket, [code: 10_013], "Cluster.Strategy.Gossip"},
+          {{:win32, :nt}, :socket, [code: 10_048], "Cluster.Strategy.Gossip"},
+          {{:win32, :nt}, :alone, [], "New-NetFirewallRule"}
+        ] do
+      assert Finding.new(code, error ++ facts, os).fix =~ advice
+      refute Finding.new(code, error ++ facts, {:unix, :linux}).fix =~ advice
+    end
+  end
+
   defp codes(peers, status \\ []) do
     status = struct(Status, [interval_ms: 5_000, faults: [], last_refused: %{}] ++ status)
 

@@ -55,19 +55,18 @@ defmodule NativeGossip.Finding do
   @longest_fact 300
 
   @doc false
-  @spec new(code :: atom, facts :: Enumerable.t()) :: t
-  def new(code, facts \\ []) do
+  @spec new(code :: atom, facts :: Enumerable.t(), os_type :: {atom, atom}) :: t
+  def new(code, facts \\ [], {_family, os} \\ :os.type()) do
     facts = Map.new(facts)
     {^code, level, template, fix} = Table.row(code)
     nodes = List.wrap(facts[:node]) ++ Map.get(facts, :others, [])
-    {_family, os} = :os.type()
 
     %__MODULE__{
       code: code,
       level: level,
       nodes: Enum.map(nodes, &to_string/1),
       seen: Regex.replace(~r/{(\w+)}/, template, fn _, key -> fact(facts, key) end),
-      fix: Table.hint(code, os, facts[:code]) || fix,
+      fix: Table.hint(code, os, facts[:code] || facts[:posix]) || fix,
       facts: facts
     }
   end

@@ -64,6 +64,14 @@ defmodule NativeGossip.Network.DoctorTest do
     assert [%{kind: :send_refused, cause: :eperm}] = await_codes(context, [:send_by]).findings
   end
 
+  @tag hosts: [family: :inet6, lans: [0, 1]], config: [multicast_addr: "ff02::4747"]
+  test "with IPv6, interfaces that can't send only count if none can", context do
+    Filter.mute(context.here, "eth1")
+    await_codes(context, [])
+    Filter.mute(context.here, "eth0")
+    await_codes(context, [:send_by, :send_by])
+  end
+
   test "only the doctor at the given host counts, and it shows what gets lost", context do
     to = [to: context.there.address, probe: false]
     answer(Lan.host(context.network, 3), [])

@@ -38,14 +38,14 @@ defmodule NativeGossip.Doctor.Exchange do
   @doc "Sends a packet to the group with a TTL of 0, so that only this host gets it."
   @spec send_to_self(Options.t(), Status.membership()) :: :ok | {:unsent, term} | :untested
   def send_to_self(options, interface) do
-    case open(%{options | multicast_ttl: 0}) do
-      {:ok, socket} ->
-        sent = send_to_group(socket, packet(@echo, <<0::128>>), options, interface)
-        _ = :socket.close(socket)
-        with {:error, reason} <- sent, do: {:unsent, reason}
-
-      {:error, _reason} ->
-        :untested
+    # Whether Windows returns such a packet is unknown, so silence would prove nothing there.
+    with {:unix, _os} <- :os.type(),
+         {:ok, socket} <- open(%{options | multicast_ttl: 0}) do
+      sent = send_to_group(socket, packet(@echo, <<0::128>>), options, interface)
+      _ = :socket.close(socket)
+      with {:error, reason} <- sent, do: {:unsent, reason}
+    else
+      _unavailable -> :untested
     end
   end
 
@@ -101,12 +101,19 @@ defmodule NativeGossip.Doctor.Exchange do
   def answer(options, interfaces, deadline) do
     with {:ok, socket} <- open(options),
          :ok <- :socket.setopt(socket, {:socket, :reuseaddr}, true),
+         :ok <- reuse_port(socket, :os.type()),
          :ok <- :socket.bind(socket, sockaddr(options.if_addr, options.port)) do
       Enum.each(interfaces, &join(socket, options.multicast_addr, &1))
       {_tags, doctors} = Enum.reduce(packets(socket, deadline), {[], []}, &reply(socket, &1, &2))
       Enum.sort(doctors)
     end
   end
+
+  # The same choice as `share_port` in socket.rs: macOS and the BSDs only share a port if all its sockets set this.
+  defp reuse_port(socket, {:unix, os}) when os not in [:linux, :sunos],
+    do: :socket.setopt(socket, {:socket, :reuseport}, true)
+
+  defp reuse_port(_socket, _os), do: :ok
 
   defp reply(socket, {@by_group, tag, from}, {tags, doctors}) do
     _ = :socket.sendto(socket, packet(@got_group, tag), from)

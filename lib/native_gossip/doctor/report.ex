@@ -30,7 +30,7 @@ defmodule NativeGossip.Doctor.Report do
 
     found =
       of_status(facts) ++
-        Enum.flat_map(facts.interfaces, &of_interface(&1, facts.status.socket.target, remote)) ++
+        Enum.flat_map(needed(facts), &of_interface(&1, facts.status.socket.target, remote)) ++
         of_names(facts.nodes) ++ of_probes(facts, local) ++ of_exchange(facts)
 
     # A doctor's own loop also hears the node that is alone.
@@ -51,6 +51,13 @@ defmodule NativeGossip.Doctor.Report do
       status.findings,
       &(&1.code == :alone or (&1.code in @connection and &1.nodes in probed))
     )
+  end
+
+  # As for a node: with IPv6, one interface that can send is enough, unless the user listed them.
+  defp needed(%{interfaces: interfaces, options: options}) do
+    sending = Enum.reject(interfaces, &match?({:unsent, _}, &1.echo))
+    any? = Address.family(options.group) == :inet6 and not is_list(options.multicast_if)
+    if any? and sending != [], do: sending, else: interfaces
   end
 
   defp of_interface(%{echo: {:unsent, posix}} = interface, target, _remote),

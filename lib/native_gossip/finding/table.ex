@@ -263,9 +263,27 @@ defmodule NativeGossip.Finding.Table do
   @spec hint(code :: atom, os :: atom, errno :: term) :: String.t() | nil
   def hint(_code, _os, 24), do: "Raise the limit of open files (ulimit -n)"
 
-  def hint(:socket, :linux, 98),
+  def hint(:socket, os, errno) when {os, errno} in [linux: 98, darwin: 48, freebsd: 48],
     do: "Stop the program that holds the port, or choose another port on all nodes"
 
-  def hint(:socket, :linux, 99), do: "Set if_addr to an address of this host, or remove it"
+  def hint(:socket, os, errno)
+      when {os, errno} in [linux: 99, darwin: 49, freebsd: 49, nt: 10_049],
+      do: "Set if_addr to an address of this host, or remove it"
+
+  def hint(:socket, :nt, errno) when errno in [10_013, 10_048] do
+    "Check whether another program holds the port: on Windows, Cluster.Strategy.Gossip doesn't share it. " <>
+      "Then look for it in `netsh interface ipv4 show excludedportrange protocol=udp`"
+  end
+
+  def hint(_code, :darwin, errno) when errno in [65, :ehostunreach] do
+    "Check that your terminal or editor is allowed in System Settings > Privacy & Security > Local Network, " <>
+      "then the routes. Nodes on one Mac can use multicast_if: \"127.0.0.1\" instead"
+  end
+
+  def hint(code, :nt, _errno) when code in [:alone, :no_echo, :fell_silent] do
+    "#{elem(row(code), 3)}. To open the default port in the Windows firewall, run `New-NetFirewallRule " <>
+      "-DisplayName native_gossip -Direction Inbound -Protocol UDP -LocalPort 45892 -Action Allow`"
+  end
+
   def hint(_code, _os, _errno), do: nil
 end

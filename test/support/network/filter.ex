@@ -49,6 +49,11 @@ defmodule NativeGossip.Test.Network.Filter do
   def drop_udp(host, direction, port),
     do: add_rules(host, :drops, [{direction, "udp dport #{port} drop"}])
 
+  @doc "The host can't send UDP on this interface."
+  @spec mute(Host.t(), String.t()) :: :ok
+  def mute(host, interface),
+    do: add_rules(host, :drops, output: "oifname #{interface} meta l4proto udp drop")
+
   @doc "The host drops UDP of another one to this port."
   @spec drop_udp_of(Host.t(), Host.t(), :inet.port_number()) :: :ok
   def drop_udp_of(host, other, port),
