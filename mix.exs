@@ -34,12 +34,9 @@ defmodule NativeGossip.MixProject do
     ]
   end
 
-  # The package is lib. The demo, the benchmarks and the tests share what is in dev. The benchmarks compare with
-  # the peer that the tests have.
-  defp elixirc_paths(:dev),
-    do: ["lib", "dev", "demo", "bench", "test/support/reference_peer.ex"]
-
-  defp elixirc_paths(:test), do: ["lib", "dev", "bench", "test/support"]
+  # The benchmarks compare the strategy with the tests' reference peer.
+  defp elixirc_paths(:dev), do: ["lib", "dev", "test/support/reference_peer.ex"]
+  defp elixirc_paths(:test), do: ["lib", "dev/support", "dev/bench", "test/support"]
   defp elixirc_paths(_), do: ["lib"]
 
   defp developing?, do: Mix.env() in [:dev, :test]

@@ -35,7 +35,7 @@ defmodule NativeGossip.BenchTest do
   test "each plot is in docs/performance.md, and each file of figures is of a command" do
     paper = File.read!("docs/performance.md")
 
-    for plot <- Path.wildcard("bench/plots/*.gp"),
+    for plot <- Path.wildcard("dev/bench/plots/*.gp"),
         do: assert(paper =~ "](performance/#{Path.basename(plot, ".gp")}.svg)")
 
     for file <- Path.wildcard("docs/performance/*.json"), json = File.read!(file) do

@@ -19,7 +19,7 @@ defmodule NativeGossip.PapersTest do
   end
 
   test "each file that a paper names is there" do
-    folders = "{lib,native,test,dev,demo,bench,bin,docs,config}"
+    folders = "{lib,native,test,dev,bin,docs,config}"
     files = Enum.flat_map([folders, folders <> "/**"], &Path.wildcard/1)
 
     for paper <- @papers, name <- files_named(paper) do
