@@ -25,8 +25,7 @@ defmodule NativeGossip.Bench.Beam do
   def about do
     %{
       name: "beam",
-      text:
-        "a settled cluster of PEERS, each round for SECONDS: messages to the BEAM, garbage collections, wake-ups",
+      text: "messages, garbage collections and wake-ups that heartbeats cause in the BEAM",
       arguments: [peers: 1_000, seconds: 10],
       examples: ["heartbeats"]
     }

@@ -23,7 +23,7 @@ defmodule NativeGossip.Bench.Discovery do
   def about do
     %{
       name: "discovery",
-      text: "heartbeats a second of SIZES nodes, and how long a newcomer takes (virtual time)",
+      text: "heartbeats per second and the time to find a new node, in simulated clusters",
       arguments: [sizes: [10, 30, 100, 300, 1_000, 3_000, 10_000]],
       examples: ["storm"]
     }

@@ -39,8 +39,7 @@ defmodule NativeGossip.Bench.Flood do
   def about do
     %{
       name: "flood",
-      text:
-        "a node under three floods, NEWCOMERS come meanwhile, with each receive_limit of LIMITS: what all feel",
+      text: "CPU use and the time to find new nodes during a flood, for each receive_limit",
       arguments: [newcomers: 20, limits: [200_000]],
       examples: ["flood"]
     }

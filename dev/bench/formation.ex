@@ -28,8 +28,7 @@ defmodule NativeGossip.Bench.Formation do
   def about do
     %{
       name: "formation",
-      text:
-        "how fast NODES that begin together are a full mesh, beside the stock strategy and nodes that dial a list of all",
+      text: "the time until nodes that start together are fully connected",
       arguments: [nodes: [10, 30]],
       examples: []
     }

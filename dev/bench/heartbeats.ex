@@ -23,9 +23,7 @@ defmodule NativeGossip.Bench.Heartbeats do
   def about do
     %{
       name: "heartbeats",
-      text:
-        "CPU of the whole VM for a heartbeat of one of PEERS, in bursts and one by one, each round for SECONDS; beside " <>
-          "programs that only receive, a peer in Elixir, and the stock strategy",
+      text: "CPU per heartbeat, in bursts and one at a time",
       arguments: [peers: 100, seconds: 5],
       examples: ["heartbeats"]
     }

@@ -24,8 +24,7 @@ defmodule NativeGossip.Bench.Idle do
   def about do
     %{
       name: "idle",
-      text:
-        "a node with PEERS where nothing happens, each round for SECONDS: CPU, context switches",
+      text: "CPU and context switches of an idle node",
       arguments: [peers: 10, seconds: 60],
       examples: ["heartbeats"]
     }

@@ -25,8 +25,7 @@ defmodule NativeGossip.Bench.Interfaces do
   def about do
     %{
       name: "interfaces",
-      text:
-        "an interface that comes up, and one that is made again, each TIMES: until joined (root)",
+      text: "the time to join the group on a new or recreated interface (needs root)",
       arguments: [times: 20],
       examples: [],
       root: true

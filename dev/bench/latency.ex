@@ -29,8 +29,7 @@ defmodule NativeGossip.Bench.Latency do
   def about do
     %{
       name: "latency",
-      text:
-        "from a packet to a message in a process: PACKETS by the loop and by gen_udp, in turns",
+      text: "the time from a packet to a message, compared with gen_udp",
       arguments: [packets: 1_000],
       examples: []
     }

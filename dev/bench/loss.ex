@@ -22,7 +22,7 @@ defmodule NativeGossip.Bench.Loss do
   def about do
     %{
       name: "loss",
-      text: "PER_SECOND heartbeats in bursts of 64 for SECONDS: how many the kernel dropped",
+      text: "heartbeats that the kernel drops at a high rate",
       arguments: [per_second: 100_000, seconds: 10],
       examples: ["heartbeats"]
     }

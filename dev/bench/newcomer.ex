@@ -24,8 +24,7 @@ defmodule NativeGossip.Bench.Newcomer do
   def about do
     %{
       name: "newcomer",
-      text:
-        "CPU of settled NODES while one more starts, beside the same nodes while nothing happens, each for SECONDS",
+      text: "CPU that a new node costs a running cluster",
       arguments: [nodes: 60, seconds: 20],
       examples: []
     }

@@ -17,9 +17,7 @@ defmodule NativeGossip.Bench.Peers do
   def about do
     %{
       name: "peers",
-      text:
-        "CPU of the whole VM for a heartbeat among few and among many PEERS, beside a bare recvfrom loop and the " <>
-          "stock strategy",
+      text: "CPU per heartbeat in small and large clusters",
       arguments: [peers: [10, 100, 1_000, 10_000]],
       examples: ["heartbeats"]
     }

@@ -28,8 +28,7 @@ defmodule NativeGossip.Bench.Refused do
   def about do
     %{
       name: "refused",
-      text:
-        "CPU of the whole VM for a packet that is refused, each kind for SECONDS, beside an accepted heartbeat",
+      text: "CPU per refused packet",
       arguments: [seconds: 5],
       examples: ["heartbeats"]
     }

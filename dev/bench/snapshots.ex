@@ -21,9 +21,7 @@ defmodule NativeGossip.Bench.Snapshots do
   def about do
     %{
       name: "snapshots",
-      text:
-        "`NativeGossip.status/1` and `NativeGossip.peers/1` of PEERS: what they take, and for SECONDS what packets " <>
-          "and calls notice of them",
+      text: "the cost of reading the status, and how long packets wait for it",
       arguments: [peers: 4096, seconds: 10],
       examples: ["heartbeats"]
     }

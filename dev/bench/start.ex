@@ -24,7 +24,7 @@ defmodule NativeGossip.Bench.Start do
   def about do
     %{
       name: "start",
-      text: "from the start to the first heartbeat, each TIMES; memory, size, seconds to compile",
+      text: "start time, memory, size and compile time",
       arguments: [times: 20],
       examples: ["heartbeats"]
     }

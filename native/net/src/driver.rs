@@ -18,6 +18,7 @@ use crate::{
 
 /// The least time between going to sleep and reading packets. Waking up costs more than reading a packet, so those that
 /// arrive close together are read together. The smallest buffer that Linux gives a socket holds 100 packets.
+/// Waiting 10 ms saves no CPU: a wake-up by a timer costs two to four times as much as one by a packet.
 const COALESCING_TIME: Duration = Duration::from_micros(250);
 
 /// A slice with events lasts this long, so that events that happen together are reported together: ending a slice and
