@@ -24,7 +24,7 @@ defmodule NativeGossip.Options do
       type: {:list, :interface, 64},
       default: nil,
       doc:
-        "interfaces on which to join the group and to send; `:all` for all that are up. By default the OS chooses"
+        "interfaces on which to join the group and to send; `:all` for all that are up. By default it follows the route"
     ],
     multicast_addr: [
       type: :address,
@@ -112,9 +112,12 @@ defmodule NativeGossip.Options do
   ]
 
   @moduledoc """
-  The options of `NativeGossip.Strategy`.
+  Validates the options of `NativeGossip.Strategy`, which lists them.
 
-  `table/0` lists them. `NativeGossip.Strategy` validates the `config` of its topology with `validate!/2`.
+  The strategy does this when it starts. You can call it yourself to check a config before you deploy it:
+
+      NativeGossip.Options.validate!([port: 0], :lan)
+      ** (ArgumentError) topology :lan, option :port of NativeGossip.Strategy: expected an integer from 1 to 65535, got: 0
   """
 
   @derive {Inspect, except: [:secret]}
@@ -149,7 +152,7 @@ defmodule NativeGossip.Options do
   @hidden "a value that isn't shown because it may contain a secret"
 
   @doc """
-  The options as a table in Markdown.
+  Returns the options as a Markdown table.
   """
   @spec table() :: String.t()
   def table do

@@ -158,7 +158,7 @@ defmodule NativeGossip.Status do
 
   defp membership(membership) do
     "#{interface(membership)}: joined, own heartbeat #{heard(membership.echo_ms)}, " <>
-      "other hosts #{heard(membership.heard_ms)}"
+      "remote peers' multicast #{heard(membership.heard_ms)}"
   end
 
   defp heard(nil), do: "not heard"

@@ -60,7 +60,7 @@ defmodule NativeGossip.Telemetry do
 
       {:telemetry_poller, measurements: [{NativeGossip.Telemetry, :poll, []}], period: 10_000}
 
-    * `connected_peers`: peers that are connected
+    * `connected_peers`: peers that are connected. A node that this one has never heard isn't a peer
     * `unconnected_peers`: peers that are heard, but neither connected nor shutting down
     * `findings`: the warnings among the findings of `NativeGossip.status/1`
 

@@ -47,7 +47,7 @@ defmodule NativeGossip.Network.DoctorTest do
       answer(context.there, context.config)
       report = await_codes(context, [], to: context.there.address)
       assert Enum.all?(report.facts.interfaces, &(&1.echo == :heard))
-      assert Report.text(report) =~ ~r/: unicast, multicast\n.*Nothing wrong found/s
+      assert Report.text(report) =~ ~r/: unicast, multicast\n.*Nothing wrong found.*cookies/s
       refute Report.json(report) <> inspect(report, structs: false, limit: :infinity) =~ @secret
       assert Beam.call_all(context.beams, Inside, :strategy, [:lan]) == strategies
     end

@@ -5,17 +5,17 @@ defmodule Mix.Tasks.NativeGossip.Gen.Secret do
 
       $ mix native_gossip.gen.secret
 
-  Only the secret goes to stdout. How to use it goes to stderr, so this works too:
+  Only the secret goes to stdout. The instructions go to stderr, so this works too:
 
       $ export GOSSIP_SECRET="$(mix native_gossip.gen.secret)"
 
-  If the project isn't compiled yet, run `mix compile` first: Mix writes to stdout what it compiles.
+  If the project isn't compiled yet, run `mix compile` first: the compiler's output would end up in the secret.
 
   Nothing is written to a file. All nodes of a cluster need the same secret.
   """
   use Mix.Task
 
-  # As many as the key of AES-256 and the hash that keys are derived with have.
+  # The size of an AES-256 key.
   @bytes 32
 
   # Not by Mix.shell/0, which prints no secret if MIX_QUIET is set.
@@ -37,8 +37,8 @@ defmodule Mix.Tasks.NativeGossip.Gen.Secret do
         config :libcluster,
           topologies: [lan: [strategy: NativeGossip.Strategy, config: [secret: secret]]]
 
-    If the cluster already has another secret, change it node by node: ["old", "new"],
-    then ["new", "old"], then ["new"].\
+    In a new cluster, also set authentication: :required. In a running one, adding or
+    changing a secret takes three rounds of restarts: see docs/operations.md.\
     """
   end
 end

@@ -166,8 +166,10 @@ defmodule NativeGossip.Doctor.Report do
     for {true, line} <- limits, do: line
   end
 
-  defp verdict(%{findings: [], facts: facts}),
-    do: [:green, "Nothing wrong found, #{count(length(facts.nodes), "node")} heard."]
+  defp verdict(%{findings: [], facts: facts}) do
+    caveat = if facts.status.node, do: "", else: " The cookies may still differ."
+    [:green, "Nothing wrong found, #{count(length(facts.nodes), "node")} heard.", :reset, caveat]
+  end
 
   defp verdict(%{findings: findings}),
     do: [:red, count(length(findings), "finding"), ":", :reset, Enum.map(findings, &"\n- #{&1}")]

@@ -167,12 +167,12 @@ defmodule NativeGossip.Finding.Table do
      "Check its secret, its multicast_if, and that its firewall lets UDP in"},
     {:heard_by_nobody, :warning, "no other node hears {node}",
      "Check its secret, its multicast_if, and that its firewall lets UDP out"},
-    {:one_way, :warning, "{node} is heard by {others}, but doesn't hear them",
-     "Check that its firewall lets their UDP packets in, then the switch (IGMP snooping)"},
+    {:one_way, :warning, "{node} doesn't hear {others}, although the other direction works",
+     "Check that the receiver's firewall lets UDP in, then the switch (IGMP snooping)"},
     {:not_heard, :warning, "{node} doesn't hear {others}, although other nodes do",
-     "Check that its firewall lets their UDP packets in, then the switch (IGMP snooping)"},
+     "Check that the receiver's firewall lets UDP in, then the switch (IGMP snooping)"},
     {:apart, :warning, "no heartbeats pass between {node} and {others}",
-     "Compare their options, then test the path with `mix native_gossip.doctor --to HOST`"},
+     "Compare their options, then test the path with a doctor on both hosts (options answer and to)"},
     {:lossy, :warning, "{missing} of {of} packets from {sender} were lost",
      "Unless the link was down for a while, look for a bad cable, a full queue or weak Wi-Fi"},
     {:multicast_lost, :warning, "{host} receives unicast, but not packets sent to {target}",
@@ -180,7 +180,7 @@ defmodule NativeGossip.Finding.Table do
     {:unicast_lost, :warning, "{host} receives packets sent to {target}, but not unicast",
      "If you use seeds, let UDP to this port through the firewalls"},
     {:to_unanswered, :warning, "no doctor answers at {host}: {reason}",
-     "Run `mix native_gossip.doctor --answer` there. If it is running, check the address and the firewalls"},
+     "Run one there with answer: true (in Mix, --answer). If it is running, check the address and the firewalls"},
     {:fell_silent, :warning, "{node} is connected, but its heartbeats have stopped",
      "Check that its strategy runs, then the firewalls and the switch (IGMP snooping needs a querier)"},
     {:not_asked, :warning, "{asker} isn't connected to {others}, although other nodes see them",
@@ -197,7 +197,7 @@ defmodule NativeGossip.Finding.Table do
      "Nothing to do if they were stopped"},
     {:alone, :info, "no other node is heard",
      "Check that another node runs with a name and the same port and multicast_addr. " <>
-       "Then test the path with `mix native_gossip.doctor --to HOST`"}
+       "Then test the path with a doctor on both hosts (options answer and to)"}
   ]
 
   @config [
