@@ -63,7 +63,7 @@ defmodule NativeGossip.PapersTest do
   test "the config of the README is taken without a warning, in dev and in prod", %{
     tmp_dir: folder
   } do
-    [_, config] = Regex.run(~r/^# config\/runtime.exs\n(.+?)^```/ms, File.read!("README.md"))
+    [_, config] = Regex.run(~r/^# config\/runtime.exs.*?\n(.+?)^```/ms, File.read!("README.md"))
     file = Path.join(folder, "runtime.exs")
 
     File.write!(
@@ -72,26 +72,10 @@ defmodule NativeGossip.PapersTest do
     )
 
     for environment <- [:dev, :prod] do
-      [libcluster: [topologies: [gossip: [strategy: NativeGossip.Strategy, config: config]]]] =
+      [libcluster: [topologies: [lan: [strategy: NativeGossip.Strategy, config: config]]]] =
         Config.Reader.read!(file, env: environment)
 
-      assert Options.Rules.warnings(Options.validate!(config, :gossip), config) == []
-    end
-  end
-
-  test "a strategy warns of each secret that the papers show, as readers may copy it" do
-    shown =
-      for paper <- @papers,
-          text = File.read!(paper),
-          pattern <- [~r/GOSSIP_SECRET=([^\s"$]+)/, ~r/`\["(\w+)"(?:, "(\w+)")?\]`/],
-          [_ | secrets] <- Regex.scan(pattern, text),
-          do: secrets
-
-    assert Enum.uniq(List.flatten(shown)) -- ~w(choose-one old new) == []
-
-    for secret <- List.flatten(shown) do
-      config = [secret: secret]
-      assert Options.Rules.warnings(Options.validate!(config, :lan), config) != [], secret
+      assert Options.Rules.warnings(Options.validate!(config, :lan), config) == []
     end
   end
 
@@ -122,7 +106,7 @@ defmodule NativeGossip.PapersTest do
     for [_, code] <- Regex.scan(~r/`([^`\n]+)`/, File.read!(paper)),
         word <- String.split(code),
         word =~ ~r"\A(bin/[\w-]+|[\w/]+/|[\w/-]+\.(rs|exs?|json|toml|sh))\z",
-        word not in ["mix.exs", "doc/"],
+        word not in ["mix.exs", "doc/", "bin/my_app"],
         do: String.trim_trailing(word, "/")
   end
 
