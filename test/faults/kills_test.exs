@@ -27,12 +27,14 @@ defmodule NativeGossip.Faults.KillsTest do
 
     # The first blows load what is loaded once.
     Beam.call(beam, Kills, :run, [:lan, 20, seed])
-    before = %{sockets: 1, loops: 1} = Holdings.of(beam, port)
+    holdings = fn -> Holdings.of(beam, port) end
+    Await.until("the last killed loop is gone", holdings, &match?(%{sockets: 1, loops: 1}, &1))
+    before = holdings.()
     Beam.call(beam, Kills, :run, [:lan, times, seed], :infinity)
 
     Await.until(
       "it holds what it held before, #{inspect(before)}, after #{times} kills, seed #{seed}",
-      fn -> Holdings.of(beam, port) end,
+      holdings,
       &(&1 == before)
     )
 
