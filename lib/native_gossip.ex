@@ -9,7 +9,8 @@ defmodule NativeGossip do
   `topologies/0` instead. Except for `await/2`, they raise `ArgumentError` if the topology isn't running.
   """
 
-  alias NativeGossip.{Await, ClusterMap, Events, Native, Peer, Status, Topologies}
+  alias NativeGossip.{Await, ClusterMap, Events, Native, Peer, Status}
+  alias NativeGossip.Topology.Directory
 
   @typedoc "The name of a topology in the libcluster config."
   @type topology :: atom
@@ -21,7 +22,7 @@ defmodule NativeGossip do
       #=> [lan: #PID<0.231.0>]
   """
   @spec topologies() :: [{topology, pid}]
-  def topologies, do: Enum.map(Topologies.all(), &{&1.topology, &1.strategy})
+  def topologies, do: Enum.map(Directory.all(), &{&1.topology, &1.strategy})
 
   @doc """
   Returns the state of a topology and its open findings. See `NativeGossip.Status`.
@@ -32,15 +33,15 @@ defmodule NativeGossip do
   """
   @spec status(topology | pid) :: Status.t()
   def status(topology) do
-    {status, _peers} = Topologies.snapshot!(Topologies.find!(topology))
+    {status, _peers} = Directory.snapshot!(Directory.find!(topology))
     status
   end
 
   @doc "Returns `status/1` for all running topologies, sorted by name."
   @spec status() :: [Status.t()]
   def status do
-    Enum.flat_map(Topologies.all(), fn entry ->
-      case Topologies.snapshot(entry) do
+    Enum.flat_map(Directory.all(), fn entry ->
+      case Directory.snapshot(entry) do
         {:ok, {status, _peers}} -> [status]
         {:error, %ArgumentError{} = _stopped} -> []
         {:error, exception} -> raise exception
@@ -57,7 +58,7 @@ defmodule NativeGossip do
   """
   @spec peers(topology | pid) :: [Peer.t()]
   def peers(topology) do
-    {_status, peers} = Topologies.snapshot!(Topologies.find!(topology))
+    {_status, peers} = Directory.snapshot!(Directory.find!(topology))
     peers
   end
 
@@ -88,7 +89,7 @@ defmodule NativeGossip do
   | `undecryptable`, `unsealed`, `signature`, `malformed`, `unsigned`, `twin`, `stale`, `replayed`, `name`, `cluster`, `filtered`, `over_limit` | refused packets, by their `NativeGossip.Finding` |
   """
   @spec counters(topology | pid) :: %{atom => non_neg_integer}
-  def counters(topology), do: Native.counters(Topologies.find!(topology).native)
+  def counters(topology), do: Native.counters(Directory.find!(topology).native)
 
   @doc """
   Announces that this node is shutting down, so that other nodes stop connecting to it.
@@ -107,7 +108,7 @@ defmodule NativeGossip do
   """
   @spec drain(topology | pid) :: :ok
   def drain(topology) do
-    entry = Topologies.find!(topology)
+    entry = Directory.find!(topology)
     :ok = Native.drain(entry.native)
     Events.emit(entry.topology, {:node_drained, %{}})
   end
@@ -122,7 +123,7 @@ defmodule NativeGossip do
   and set `authentication: :required` once `unsigned` is 0. The counts are up to three seconds old.
   """
   @spec readiness(topology | pid) :: %{signed: [non_neg_integer], unsigned: non_neg_integer}
-  def readiness(topology), do: Native.readiness(Topologies.find!(topology).native)
+  def readiness(topology), do: Native.readiness(Directory.find!(topology).native)
 
   @doc """
   Waits until other nodes are connected. Takes the options `:nodes` and `:timeout` of `NativeGossip.Await`.

@@ -76,7 +76,7 @@ defmodule NativeGossipTest do
     Supervisor.terminate_child(supervisor, :lan)
     assert refusal(:lan) =~ "Cluster.Supervisor"
     assert refusal(strategy) =~ "isn't a running topology"
-    entries = fn -> Registry.keys(NativeGossip.Topologies, strategy) end
+    entries = fn -> Registry.keys(NativeGossip.Topology.Directory, strategy) end
     Await.until("the entry is gone", entries, &(&1 == []))
   end
 
@@ -98,17 +98,17 @@ defmodule NativeGossipTest do
     supervisor = start([:lan])
     strategy = strategy(supervisor)
     ended = Process.monitor(strategy)
-    [{_, registry, _, _}] = Supervisor.which_children(NativeGossip.Topologies)
+    [{_, registry, _, _}] = Supervisor.which_children(NativeGossip.Topology.Directory)
 
     # While its supervisor is suspended, there is no other registry.
-    :ok = :sys.suspend(NativeGossip.Topologies)
+    :ok = :sys.suspend(NativeGossip.Topology.Directory)
 
     try do
       Process.exit(registry, :kill)
       assert_receive {:DOWN, ^ended, :process, _, _}
       assert NativeGossip.topologies() == []
     after
-      :ok = :sys.resume(NativeGossip.Topologies)
+      :ok = :sys.resume(NativeGossip.Topology.Directory)
     end
 
     Await.until("it is found", &NativeGossip.topologies/0, &(&1 != []))

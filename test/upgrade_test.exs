@@ -61,7 +61,7 @@ defmodule NativeGossip.UpgradeTest do
       beam = start(1, context)
       %{ports: {port, _}} = context
       :ok = Beam.call(beam, Topology, :start_alone, [unquote(parent), port])
-      running = fn -> Beam.call(beam, NativeGossip.Topologies, :all, []) end
+      running = fn -> Beam.call(beam, NativeGossip.Topology.Directory, :all, []) end
       all = [_, _, _] = Await.until("all run", running, &(length(&1) == 3))
 
       assert {:error, refusal} = upgrade(beam, newer_version(context.tmp_dir), to: @newer)

@@ -12,7 +12,7 @@ defmodule NativeGossip.Bench.Beam do
   alias NativeGossip.Bench.{Sender, Settled, Table}
   alias NativeGossip.Dev
   alias NativeGossip.Dev.{Inside, OsProcess}
-  alias NativeGossip.Topologies
+  alias NativeGossip.Topology.Directory
 
   @rounds 3
   @rate 200
@@ -135,7 +135,7 @@ defmodule NativeGossip.Bench.Beam do
   defp processes(:stock, strategy), do: [strategy]
 
   defp processes(:ours, strategy) do
-    %{strategy: ^strategy, loop: loop} = Topologies.find!(:lan)
+    %{strategy: ^strategy, loop: loop} = Directory.find!(:lan)
     [strategy, loop]
   end
 

@@ -12,7 +12,8 @@ defmodule NativeGossip.Bench.Latency do
 
   alias NativeGossip.Bench.{Settled, Table}
   alias NativeGossip.Dev.{Beam, FreePort, Inside}
-  alias NativeGossip.{Loop, Native, Options}
+  alias NativeGossip.{Native, Options}
+  alias NativeGossip.Topology.Loop
 
   @schedulers 2
   @host {127, 0, 0, 1}

@@ -12,7 +12,8 @@ defmodule NativeGossip.Bench.Snapshots do
 
   alias NativeGossip.Bench.{Probe, Sender, Settled, Table}
   alias NativeGossip.Dev.Beam
-  alias NativeGossip.{Loop, Status, Topologies}
+  alias NativeGossip.Status
+  alias NativeGossip.Topology.{Directory, Loop}
 
   @rate 200
   @questions 50
@@ -89,7 +90,7 @@ defmodule NativeGossip.Bench.Snapshots do
           size: integer
         }
   def times do
-    %{loop: loop, native: native} = Topologies.find!(:lan)
+    %{loop: loop, native: native} = Directory.find!(:lan)
 
     rounds =
       for _ <- 1..@questions do

@@ -5,7 +5,10 @@ defmodule NativeGossip.Application do
   @impl true
   def start(_type, _args) do
     :ok = NativeGossip.Telemetry.attach_log()
-    Supervisor.start_link([NativeGossip.Topologies, NativeGossip.Witness], strategy: :one_for_one)
+
+    Supervisor.start_link([NativeGossip.Topology.Directory, NativeGossip.Witness],
+      strategy: :one_for_one
+    )
   end
 
   # Another version that is started in its place may have other events.

@@ -21,7 +21,8 @@ defmodule NativeGossip.Await do
   An invalid option raises `ArgumentError`. To wait in your own code, call `NativeGossip.await/2`.
   """
 
-  alias NativeGossip.{Arguments, Events, Native, Topologies}
+  alias NativeGossip.{Arguments, Events, Native}
+  alias NativeGossip.Topology.Directory
 
   @type nodes :: non_neg_integer | [node]
   @type option :: {:topology, atom} | {:nodes, nodes} | {:timeout, non_neg_integer}
@@ -76,7 +77,7 @@ defmodule NativeGossip.Await do
   end
 
   defp heard(topology) do
-    with %{native: native} <- Enum.find(Topologies.all(), &(&1.topology == topology)) do
+    with %{native: native} <- Enum.find(Directory.all(), &(&1.topology == topology)) do
       %{signed: signed, unsigned: unsigned} = Native.readiness(native)
       Enum.sum(signed) + unsigned
     end

@@ -13,7 +13,8 @@ defmodule NativeGossip.Doctor do
   """
 
   alias Cluster.Strategy.State
-  alias NativeGossip.{Arguments, Options, Topologies, Words}
+  alias NativeGossip.{Arguments, Options, Words}
+  alias NativeGossip.Topology.Directory
   alias NativeGossip.Doctor.{Examination, Report}
 
   @type option ::
@@ -78,8 +79,8 @@ defmodule NativeGossip.Doctor do
   # Many applications pass their topologies to Cluster.Supervisor in code rather than in the config.
   defp topologies do
     running =
-      for entry <- Topologies.all(),
-          {_, %{start: {_, _, [[%State{config: config}]]}}} <- [Topologies.child(entry)],
+      for entry <- Directory.all(),
+          {_, %{start: {_, _, [[%State{config: config}]]}}} <- [Directory.child(entry)],
           do: {entry.topology, config, entry}
 
     configured =

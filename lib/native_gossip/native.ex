@@ -1,6 +1,6 @@
 defmodule NativeGossip.Native do
   @moduledoc false
-  # The NIFs. `NativeGossip.Loop` serves a loop; other processes only call functions that never wait.
+  # The NIFs. `NativeGossip.Topology.Loop` serves a loop; other processes only call functions that never wait.
   # A module with NIFs can't be reloaded while it is loaded, so this one contains only stubs.
 
   # The compiler would load it before cargo has built the library.
@@ -20,7 +20,7 @@ defmodule NativeGossip.Native do
   isn't: then the owner also reports each `:nodeup`, and gives other nodes time to connect first.
 
   Raises `ErlangError` with `{code, text}`, the error of the system, if there are no file descriptors left. Its stack trace
-  contains the options. `NativeGossip.Loop.open/3` handles both.
+  contains the options. `NativeGossip.Topology.Loop.open/3` handles both.
   """
   @spec open(NativeGossip.Options.t(), refresh_interval :: pos_integer | nil) :: t
   def open(_options, _refresh_interval), do: :erlang.nif_error(:not_loaded)

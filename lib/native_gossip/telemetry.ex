@@ -1,5 +1,6 @@
 defmodule NativeGossip.Telemetry do
-  alias NativeGossip.{Diagnosis, Events, Log, Topologies}
+  alias NativeGossip.{Diagnosis, Events, Log}
+  alias NativeGossip.Topology.Directory
 
   rows =
     for name <- Events.names() do
@@ -68,8 +69,8 @@ defmodule NativeGossip.Telemetry do
   """
   @spec poll() :: :ok
   def poll do
-    Enum.each(Topologies.all(), fn entry ->
-      with {:ok, {status, peers}} <- Topologies.snapshot(entry),
+    Enum.each(Directory.all(), fn entry ->
+      with {:ok, {status, peers}} <- Directory.snapshot(entry),
            do: Events.emit(entry.topology, {:cluster_polled, measure(status, peers)})
     end)
   end

@@ -3,7 +3,8 @@ defmodule NativeGossip.Upgrade do
   # The steps of a hot upgrade. A NIF library only loads once the old one is gone, so each strategy is stopped in its
   # supervisor and started again. Connections between nodes belong to Erlang and stay open.
 
-  alias NativeGossip.{Loop, Native, Topologies}
+  alias NativeGossip.Native
+  alias NativeGossip.Topology.{Directory, Loop}
 
   # The key of a list of `{supervisor, child_id}`. Another version of this module reads it, so keep the format.
   @stopped __MODULE__
@@ -30,14 +31,14 @@ defmodule NativeGossip.Upgrade do
   @doc "Raises `ArgumentError` if a strategy has no supervisor that can restart it."
   @spec check_topologies() :: :ok
   def check_topologies do
-    _children = children(Topologies.all())
+    _children = children(Directory.all())
     :ok
   end
 
   @doc "Stops all strategies, and returns when their sockets are closed."
   @spec stop_topologies() :: :ok
   def stop_topologies do
-    running = Topologies.all()
+    running = Directory.all()
     children = children(running)
 
     loops = for %{loop: loop} <- running, do: Process.monitor(loop)
@@ -89,7 +90,7 @@ defmodule NativeGossip.Upgrade do
   defp children(running), do: Enum.flat_map(running, &child/1)
 
   defp child(%{topology: topology, strategy: strategy} = entry) do
-    case Topologies.child(entry) do
+    case Directory.child(entry) do
       {supervisor, %{id: id}} ->
         [{supervisor, id}]
 

@@ -77,7 +77,7 @@ defmodule NativeGossip.Faults.PanicTest do
     Await.until(
       "their attempts are reported on",
       state,
-      &(NativeGossip.Connector.in_flight(&1.connector) == 0)
+      &(NativeGossip.Topology.Connector.in_flight(&1.connector) == 0)
     )
 
     assert Beam.call(beam, Inside, :strategy, [:lan]) == strategy

@@ -6,7 +6,7 @@ defmodule NativeGossip.Network.SeedsTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Mesh}
-  alias NativeGossip.Seeds
+  alias NativeGossip.Topology.Seeds
   alias NativeGossip.Test.Lan
   alias NativeGossip.Test.Network.{Filter, Host}
 

@@ -28,7 +28,7 @@ defmodule NativeGossip.Status.AskTest do
         loop = spawn_link(fn -> Process.sleep(:infinity) end)
 
         _ =
-          NativeGossip.Topologies.register(:unserved, options, %{
+          NativeGossip.Topology.Directory.register(:unserved, options, %{
             native: native,
             loop: loop,
             prober: nil

@@ -2,7 +2,8 @@ defmodule NativeGossip.Test.Connecting do
   @moduledoc "Attempts to connect as a strategy makes them, and what is known of them afterwards."
 
   alias Cluster.Strategy.State
-  alias NativeGossip.{Connector, Probe}
+  alias NativeGossip.Probe
+  alias NativeGossip.Topology.Connector
   alias NativeGossip.Dev.{Await, Beam}
 
   @doc "Tries to connect one node to another, in vain."

@@ -3,7 +3,8 @@ defmodule NativeGossip.ClusterMap.Answer do
   # One node's contribution to a map. Other versions call `give/1` and read its result, so it contains only maps, lists,
   # strings and numbers. A reader ignores unknown keys, and treats a value of the wrong type as missing.
 
-  alias NativeGossip.{Diagnosis, Finding, Peer, Status, Topologies, Words}
+  alias NativeGossip.{Diagnosis, Finding, Peer, Status, Words}
+  alias NativeGossip.Topology.Directory
 
   # The asking node holds the answers of the whole cluster in memory.
   @max_items 1_024
@@ -46,8 +47,8 @@ defmodule NativeGossip.ClusterMap.Answer do
 
   @spec give(topology :: term) :: map
   def give(topology) do
-    entries = Topologies.all()
-    snapshots = for %{topology: ^topology} = entry <- entries, do: Topologies.snapshot!(entry)
+    entries = Directory.all()
+    snapshots = for %{topology: ^topology} = entry <- entries, do: Directory.snapshot!(entry)
     {statuses, peers} = Enum.unzip(snapshots)
 
     # Two supervisors may run the same topology.

@@ -4,7 +4,8 @@ defmodule NativeGossip.ClusterMap.Survey do
   # of its result has to stay.
 
   alias NativeGossip.ClusterMap.Answer
-  alias NativeGossip.{Topologies, Words}
+  alias NativeGossip.Words
+  alias NativeGossip.Topology.Directory
 
   # That many nodes have 262,144 links.
   @max_nodes 512
@@ -27,7 +28,7 @@ defmodule NativeGossip.ClusterMap.Survey do
   @spec take(topology :: atom, timeout_ms :: pos_integer) :: t
   def take(topology, timeout) do
     # Raises if it isn't running, but accepts one that runs twice.
-    _ = Enum.any?(Topologies.all(), &(&1.topology == topology)) || Topologies.find!(topology)
+    _ = Enum.any?(Directory.all(), &(&1.topology == topology)) || Directory.find!(topology)
     {asked, unasked} = Enum.split([node() | Enum.sort(Node.list(:connected))], @max_nodes)
 
     # A task each, because sending to a node with a full buffer blocks.

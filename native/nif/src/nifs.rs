@@ -122,7 +122,7 @@ fn names(env: Env<'_>) -> Term<'_> {
     events::names(env)
 }
 
-/// Raises `{code, text}`, of which `NativeGossip.Loop` makes a sentence.
+/// Raises `{code, text}`, of which `NativeGossip.Topology.Loop` makes a sentence.
 fn raise(error: io::Error) -> Error {
     Error::RaiseTerm(Box::new((error.raw_os_error(), error.to_string())))
 }

@@ -1,11 +1,11 @@
-defmodule NativeGossip.ConnectorTest do
+defmodule NativeGossip.Topology.ConnectorTest do
   use ExUnit.Case, async: true
 
   import ExUnit.CaptureLog
   require Logger
 
   alias Cluster.Strategy.State
-  alias NativeGossip.Connector
+  alias NativeGossip.Topology.Connector
   alias NativeGossip.Test.Topology
 
   setup do

@@ -1,7 +1,7 @@
-defmodule NativeGossip.NodeWatchTest do
+defmodule NativeGossip.Topology.NodeWatchTest do
   use ExUnit.Case, async: true
 
-  alias NativeGossip.NodeWatch
+  alias NativeGossip.Topology.NodeWatch
 
   # What is said of looks at these times, in seconds, each with whether the node is alive.
   defp said(looks) do

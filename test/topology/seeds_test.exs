@@ -1,9 +1,10 @@
-defmodule NativeGossip.SeedsTest do
+defmodule NativeGossip.Topology.SeedsTest do
   @moduledoc "The test plays the name server, the loop and the timer."
   use ExUnit.Case
 
   alias NativeGossip.Dev.LogLines
-  alias NativeGossip.{Options, Seeds}
+  alias NativeGossip.Options
+  alias NativeGossip.Topology.Seeds
 
   @moduletag :capture_log
 

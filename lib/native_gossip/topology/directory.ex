@@ -1,9 +1,10 @@
-defmodule NativeGossip.Topologies do
+defmodule NativeGossip.Topology.Directory do
   @moduledoc false
   # Finds the topologies that run on this node, and asks them for their state.
   # The registry has duplicate keys because two supervisors may use the same topology name.
 
-  alias NativeGossip.{Events, Loop, Native, Options, Peer, Prober, Status, Words}
+  alias NativeGossip.{Events, Native, Options, Peer, Prober, Status, Words}
+  alias NativeGossip.Topology.Loop
 
   # A loop that has a scheduler answers within milliseconds.
   @timeout_ms 5_000

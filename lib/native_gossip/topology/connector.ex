@@ -1,4 +1,4 @@
-defmodule NativeGossip.Connector do
+defmodule NativeGossip.Topology.Connector do
   @moduledoc false
   # The connection attempts in flight. Each runs in a linked task, because a silent peer blocks it for seconds. The core
   # limits their number. The owner traps exits and passes unknown messages to `ended/2`.

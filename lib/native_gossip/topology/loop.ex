@@ -1,11 +1,12 @@
-defmodule NativeGossip.Loop do
+defmodule NativeGossip.Topology.Loop do
   @moduledoc false
   # The process that serves the Rust loop on a dirty IO scheduler. Between two slices it emits events and answers
   # questions. It must not trap exits: a process that does won't notice them inside a NIF.
 
   use GenServer
 
-  alias NativeGossip.{Events, Finding, Native, NodeWatch, Options, Prober, Topologies}
+  alias NativeGossip.{Events, Finding, Native, Options, Prober}
+  alias NativeGossip.Topology.{Directory, NodeWatch}
 
   # In ms. System messages, code purging and garbage collection wait for the end of a slice. Longer ones save little CPU.
   @slice 2_000
@@ -106,7 +107,7 @@ defmodule NativeGossip.Loop do
   @doc """
   When a loop may serve at this time in ms, if loops take turns: how long, or after which pause.
 
-      iex> for place <- [0, 1, 4], do: NativeGossip.Loop.turn(place, 5, 2, 110)
+      iex> for place <- [0, 1, 4], do: NativeGossip.Topology.Loop.turn(place, 5, 2, 110)
       [wait: 40, wait: 40, serve: 40]
   """
   @spec turn(
@@ -155,7 +156,7 @@ defmodule NativeGossip.Loop do
     loops = Native.loops()
 
     if loops > at_once() do
-      place = Enum.find_index(Topologies.all(), &(&1.loop == self())) || 0
+      place = Enum.find_index(Directory.all(), &(&1.loop == self())) || 0
 
       case turn(place, loops, at_once(), now()) do
         {:serve, left} -> serve(state, left)

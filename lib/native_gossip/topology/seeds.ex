@@ -1,4 +1,4 @@
-defmodule NativeGossip.Seeds do
+defmodule NativeGossip.Topology.Seeds do
   @moduledoc false
   # Resolves the host names in the option `seeds`, regularly and outside the loop, which must not wait for the DNS.
   # A name that stops resolving keeps its addresses.

@@ -4,7 +4,8 @@ defmodule NativeGossip.RunningNodeTest do
 
   import NativeGossip.Test.Lan, only: [lines: 2]
 
-  alias NativeGossip.{Native, Prober, Seeds, Strategy}
+  alias NativeGossip.{Native, Prober, Strategy}
+  alias NativeGossip.Topology.Seeds
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
 
   setup do
@@ -29,7 +30,7 @@ defmodule NativeGossip.RunningNodeTest do
     assert Beam.call(beam, :proc_lib, :translate_initial_call, [prober]) == {Prober, :init, 1}
     assert Beam.call(beam, :proc_lib, :translate_initial_call, [seeds]) == {Seeds, :init, 1}
     modules = modules()
-    assert Seeds in modules and Strategy in modules and NativeGossip.Loop in modules
+    assert Seeds in modules and Strategy in modules and NativeGossip.Topology.Loop in modules
 
     for module <- modules, {file, binary} <- [changed(module), original(module)] do
       assert Beam.call(beam, :code, :load_binary, [module, file, binary]) == {:module, module}

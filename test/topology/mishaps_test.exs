@@ -7,7 +7,8 @@ defmodule NativeGossip.MishapsTest do
   import ExUnit.CaptureLog
 
   alias Cluster.Strategy.State
-  alias NativeGossip.{Connector, Native, Options, Seeds, Strategy}
+  alias NativeGossip.{Native, Options, Strategy}
+  alias NativeGossip.Topology.{Connector, Seeds}
   alias NativeGossip.Dev.{Await, FreePort}
 
   @secret "hunter2 and 20 letters"

@@ -1,4 +1,4 @@
-defmodule NativeGossip.NodeWatch do
+defmodule NativeGossip.Topology.NodeWatch do
   @moduledoc false
   # Decides when to warn about this node's name and cookie.
 
