@@ -9,7 +9,7 @@ defmodule NativeGossip do
   `topologies/0` instead. Except for `await/2`, they raise `ArgumentError` if the topology isn't running.
   """
 
-  alias NativeGossip.{Await, ClusterMap, Events, Native, Peer, Status}
+  alias NativeGossip.{Await, ClusterMap, Events, Native, Peer, Snapshot, Status}
   alias NativeGossip.Topology.Directory
 
   @typedoc "The name of a topology in the libcluster config."
@@ -29,11 +29,11 @@ defmodule NativeGossip do
 
   This briefly interrupts the process that handles packets, so don't call it for every request.
 
-  Raises `RuntimeError` if the topology doesn't answer within 5 seconds, or if its own telemetry handler calls this.
+  Raises `RuntimeError` if the topology doesn't answer within 5 seconds.
   """
   @spec status(topology | pid) :: Status.t()
   def status(topology) do
-    {status, _peers} = Directory.snapshot!(Directory.find!(topology))
+    {status, _peers} = Snapshot.take!(Directory.find!(topology))
     status
   end
 
@@ -41,7 +41,7 @@ defmodule NativeGossip do
   @spec status() :: [Status.t()]
   def status do
     Enum.flat_map(Directory.all(), fn entry ->
-      case Directory.snapshot(entry) do
+      case Snapshot.take(entry) do
         {:ok, {status, _peers}} -> [status]
         {:error, %ArgumentError{} = _stopped} -> []
         {:error, exception} -> raise exception
@@ -58,7 +58,7 @@ defmodule NativeGossip do
   """
   @spec peers(topology | pid) :: [Peer.t()]
   def peers(topology) do
-    {_status, peers} = Directory.snapshot!(Directory.find!(topology))
+    {_status, peers} = Snapshot.take!(Directory.find!(topology))
     peers
   end
 
@@ -94,17 +94,9 @@ defmodule NativeGossip do
   @doc """
   Announces that this node is shutting down, so that other nodes stop connecting to it.
 
-  With a secret, the topology sends four farewell heartbeats within a second. Then it sends nothing and connects to no
-  node until its strategy restarts. Existing connections stay open.
-
-  The call returns at once, so give the heartbeats their second:
-
-      # in your Application module
-      def prep_stop(state) do
-        NativeGossip.drain(:lan)
-        Process.sleep(1_000)
-        state
-      end
+  A strategy does this by itself when it stops, so you only need it to leave earlier. The call returns at once. The
+  topology sends four farewell heartbeats within a second. Then it sends nothing and connects to no node until its
+  strategy restarts. Existing connections stay open.
   """
   @spec drain(topology | pid) :: :ok
   def drain(topology) do

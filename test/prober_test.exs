@@ -19,7 +19,10 @@ defmodule NativeGossip.ProberTest do
     end
 
     {:ok, prober} =
-      Prober.start_link(:probed, probe: probe, now: fn _ -> :counters.get(clock, 1) end)
+      Prober.start_link(%{topology: :probed, table: :ets.new(:probed, [:public])},
+        probe: probe,
+        now: fn _ -> :counters.get(clock, 1) end
+      )
 
     %{prober: prober, pass: &:counters.add(clock, 1, &1)}
   end

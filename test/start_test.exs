@@ -22,7 +22,7 @@ defmodule NativeGossip.StartTest do
       :erlang.set_cookie(cookie)
       start(port, Keyword.put_new(options, :secret, nil))
       line = Events.sentence(:cookie_weak, %{})
-      if told?, do: assert_received({:line, :warning, ^line})
+      if told?, do: assert_receive({:line, :warning, ^line})
       assert to_string(NativeGossip.status(:lan)) =~ line == told?
       refute_received {:line, :warning, _}
       stop()

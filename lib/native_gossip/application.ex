@@ -2,16 +2,19 @@ defmodule NativeGossip.Application do
   @moduledoc false
   use Application
 
+  alias NativeGossip.Log
+
   @impl true
   def start(_type, _args) do
-    :ok = NativeGossip.Telemetry.attach_log()
-
-    Supervisor.start_link([NativeGossip.Topology.Directory, NativeGossip.Witness],
-      strategy: :one_for_one
-    )
+    :ok = Log.attach()
+    _ = Log.add_filter()
+    Supervisor.start_link([NativeGossip.Witness], strategy: :one_for_one, name: __MODULE__)
   end
 
   # Another version that is started in its place may have other events.
   @impl true
-  def stop(_state), do: NativeGossip.Telemetry.detach_log()
+  def stop(_state) do
+    _ = Log.remove_filter()
+    Log.detach()
+  end
 end

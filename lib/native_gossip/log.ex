@@ -14,6 +14,13 @@ defmodule NativeGossip.Log do
   # After this long without a line, the pauses between lines start over.
   @day_ms 86_400_000
 
+  @disconnected [
+    left: "it left",
+    connection_closed: "the connection closed",
+    net_tick_timeout: "ticks timed out",
+    silent: "its heartbeats stopped"
+  ]
+
   @typedoc "What the log last said about something, how many lines it took so far, and when."
   @type history :: %{state: term, lines: pos_integer, at: integer} | nil
 
@@ -31,6 +38,32 @@ defmodule NativeGossip.Log do
     _ = :telemetry.detach(@id)
     :ok
   end
+
+  @doc """
+  Drops the line that `Cluster.Strategy.connect_nodes/4` logs for every attempt of the calling process: the core logs
+  changes instead. Whatever else runs in that process can still log.
+  """
+  @spec drop_libcluster_lines() :: :ok
+  def drop_libcluster_lines do
+    Process.put(__MODULE__, :dropping)
+    :ok
+  end
+
+  @spec add_filter() :: :ok | {:error, term}
+  def add_filter, do: :logger.add_primary_filter(__MODULE__, {&__MODULE__.filter/2, nil})
+
+  @spec remove_filter() :: :ok | {:error, term}
+  def remove_filter, do: :logger.remove_primary_filter(__MODULE__)
+
+  @spec filter(:logger.log_event(), nil) :: :stop | :ignore
+  def filter(%{meta: %{mfa: {Cluster.Logger, _, _}}, msg: {:string, line}}, nil) do
+    attempt? =
+      String.contains?(IO.chardata_to_string(line), ["] connected to ", "] unable to connect to "])
+
+    if Process.get(__MODULE__) && attempt?, do: :stop, else: :ignore
+  end
+
+  def filter(_event, nil), do: :ignore
 
   @doc "Decides whether to log a state: only if it changed, and less and less often if it keeps changing."
   @spec throttle(history, state :: term, now_ms :: integer) :: {log? :: boolean, history}
@@ -73,6 +106,9 @@ defmodule NativeGossip.Log do
 
   defp news(:heartbeat_received, %{node: node, interface: interface}),
     do: "received heartbeat from #{printable(node)}#{on(interface)}"
+
+  defp news(:peer_disconnected, %{node: node, reason: reason}),
+    do: "disconnected from #{node_name(node)}: #{@disconnected[reason]}"
 
   defp news(:packets_refused, %{cause: :doctor, source: source}),
     do: "ignored a doctor's test packet from #{address(source)}"

@@ -10,6 +10,9 @@ defmodule NativeGossip.Native do
   @typedoc "A loop: a node of the protocol with its socket."
   @opaque t :: reference
 
+  @typedoc "`:timed_out` is like `:down`, because the ticks of the connection timed out."
+  @type outcome :: :connected | :unreachable | :down | :timed_out
+
   @doc """
   Opens a loop with options from `NativeGossip.Options.validate!/2`. The first call of `serve/4` opens its socket.
 
@@ -62,7 +65,7 @@ defmodule NativeGossip.Native do
   @doc """
   Reports the outcome of an announcement, once for each, or a connection that began or ended without one.
   """
-  @spec report(t, node, :connected | :unreachable | :down) :: :ok
+  @spec report(t, node, outcome) :: :ok
   def report(_loop, _node, _outcome), do: :erlang.nif_error(:not_loaded)
 
   @doc """
@@ -72,7 +75,7 @@ defmodule NativeGossip.Native do
   def set_seeds(_loop, _targets), do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  Announces that this node is shutting down: with a secret, by four signed heartbeats within a second. After that the loop
+  Announces that this node is shutting down, by four heartbeats within a second. After that the loop
   sends no heartbeats and announces no peers.
   """
   @spec drain(t) :: :ok

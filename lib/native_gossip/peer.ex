@@ -52,8 +52,8 @@ defmodule NativeGossip.Peer do
     * `:announced`: an attempt to connect is in flight
     * `:waiting`: waiting for its turn, or for the peer to connect first
     * `:backing_off`: attempts failed, and the next one comes in `until_ms` at the earliest
-    * `:leaving`: it called `NativeGossip.drain/1` and is still connected
-    * `:left`: it called `NativeGossip.drain/1` and is disconnected
+    * `:leaving`: it said goodbye and is still connected
+    * `:left`: it said goodbye and is disconnected. After half a minute, it is `:down`
     * `:down`: disconnected until its next heartbeat
   """
   @type state ::

@@ -1,5 +1,5 @@
 defmodule NativeGossip.Telemetry do
-  alias NativeGossip.{Diagnosis, Events, Log}
+  alias NativeGossip.{Diagnosis, Events, Log, Snapshot}
   alias NativeGossip.Topology.Directory
 
   rows =
@@ -16,8 +16,7 @@ defmodule NativeGossip.Telemetry do
 
       :telemetry.attach("my_app.unreachable", [:native_gossip, :peer, :unreachable], &MyApp.page/4, nil)
 
-  Most handlers run in the process that sends heartbeats. Keep them short, and don't call `NativeGossip.status/1` or
-  `NativeGossip.peers/1` from them.
+  Handlers never delay heartbeats. While one blocks, up to 10,000 events wait for it, and further ones are dropped.
 
   ## Events
 
@@ -42,6 +41,7 @@ defmodule NativeGossip.Telemetry do
   | `probe` | a `NativeGossip.Probe.Result` |
   | `off_ms`, `by_ms` | how far a clock is ahead of ours, and how far it was set ahead |
   | `step`, `code`, `text` | the system call that failed, the OS error number and its message |
+  | `reason` of a disconnect | `:left`, `:connection_closed` or `:net_tick_timeout`. With a custom `connect` or `list_nodes`, also `:silent` if its heartbeats stopped |
   | `wanted`, `reason` | an entry of `multicast_if` (`{:name, name}` or `{:address, address}`), and why it is unusable |
   | `failing`, `missing`, `of`, `some` | how many seeds or interfaces fail, out of how many, and the first three |
   | `awaited`, `outcome`, `alive` | the `:nodes` option, `:ok` or `:error`, and whether this node has a name |
@@ -70,7 +70,7 @@ defmodule NativeGossip.Telemetry do
   @spec poll() :: :ok
   def poll do
     Enum.each(Directory.all(), fn entry ->
-      with {:ok, {status, peers}} <- Directory.snapshot(entry),
+      with {:ok, {status, peers}} <- Snapshot.take(entry),
            do: Events.emit(entry.topology, {:cluster_polled, measure(status, peers)})
     end)
   end

@@ -38,13 +38,9 @@ defmodule NativeGossip.Upgrade do
   @doc "Stops all strategies, and returns when their sockets are closed."
   @spec stop_topologies() :: :ok
   def stop_topologies do
-    running = Directory.all()
-    children = children(running)
-
-    loops = for %{loop: loop} <- running, do: Process.monitor(loop)
+    children = children(Directory.all())
     :persistent_term.put(@stopped, Enum.uniq(:persistent_term.get(@stopped, []) ++ children))
     for {supervisor, id} <- children, do: :ok = Supervisor.terminate_child(supervisor, id)
-    Enum.each(loops, &await_end/1)
     await_closed(System.monotonic_time(:millisecond) + @loops_timeout)
   end
 
@@ -102,14 +98,6 @@ defmodule NativeGossip.Upgrade do
   defp no_supervisor(topology) do
     "topology #{inspect(topology)} has no Supervisor that can restart it after an upgrade. " <>
       "Run it under Cluster.Supervisor, or stop it first"
-  end
-
-  defp await_end(loop) do
-    receive do
-      {:DOWN, ^loop, :process, _pid, _reason} -> :ok
-    after
-      @loops_timeout -> :ok
-    end
   end
 
   # A loop's process can exit before its NIF call returns.

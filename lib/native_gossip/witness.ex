@@ -65,6 +65,9 @@ defmodule NativeGossip.Witness do
       _ ->
         if await(nil, caller, pause) != :returned, do: find_setup(node, caller, pauses)
     end
+  rescue
+    # node_info/2 isn't documented.
+    _error -> :ok
   end
 
   defp await(setup, caller, timeout) do

@@ -13,7 +13,7 @@ defmodule NativeGossip.Network.MixedClusterTest do
   for {form, config} <- [plain: [], sealed: [secret: "a secret"]] do
     test "stock nodes and ours are one full mesh and read each other, #{form}",
          %{network: network} do
-      beams = Lan.beams(network, 1..4)
+      beams = Lan.beams(network, 1..4, connect_all: false)
       {stock, ours} = Enum.split(beams, 2)
 
       Enum.each(beams, &Lan.debug/1)

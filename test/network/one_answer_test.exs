@@ -109,7 +109,7 @@ defmodule NativeGossip.Network.OneSlowAnswerTest do
 
   test "nodes that `global` keeps apart", %{network: network} do
     [first, second, _] = hosts = Enum.map(1..3, &Lan.host(network, &1))
-    beams = Enum.map(hosts, &Lan.beam(&1, args: ~w(-kernel net_ticktime 4), connect_all: true))
+    beams = Enum.map(hosts, &Lan.beam(&1, args: ~w(-kernel net_ticktime 4)))
     Enum.each(beams, &Lan.join(&1, []))
     Mesh.await(beams)
     Filter.block_tcp(first, second)

@@ -44,7 +44,7 @@ defmodule NativeGossip.Network.SeedsTest do
   end
 
   # As users' nodes do, they connect to whom their neighbours know.
-  defp beams(hosts), do: Enum.map(hosts, &Lan.beam(&1, connect_all: true))
+  defp beams(hosts), do: Enum.map(hosts, &Lan.beam/1)
 
   defp deaf(beams) do
     Enum.each(beams, &Lan.join(&1, []))
@@ -59,9 +59,12 @@ defmodule NativeGossip.Network.SeedsTest do
   # What its timer does every 30 s.
   defp look_up(beam) do
     strategy = Beam.call(beam, Inside, :strategy, [:lan])
-    {:links, links} = Beam.call(beam, Process, :info, [strategy, :links])
-    initial_call = &Beam.call(beam, :proc_lib, :translate_initial_call, [&1])
-    [seeds] = for pid <- links, is_pid(pid), initial_call.(pid) == {Seeds, :init, 1}, do: pid
+    %{supervisor: supervisor} = Beam.call(beam, :sys, :get_state, [strategy])
+
+    [seeds] =
+      for {Seeds, pid, _, _} <- Beam.call(beam, Supervisor, :which_children, [supervisor]),
+          do: pid
+
     Beam.call(beam, :erlang, :send, [seeds, :round])
   end
 

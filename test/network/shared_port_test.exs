@@ -22,7 +22,7 @@ defmodule NativeGossip.Network.SharedPortTest do
 
   test "topologies in one VM find each their own nodes, on a shared port or one of their own",
        %{network: network} do
-    beams = [hub, open, sealed, other] = Lan.beams(network, 1..4)
+    beams = [hub, open, sealed, other] = Lan.beams(network, 1..4, connect_all: false)
 
     topologies = [
       open: topology(port: @port),

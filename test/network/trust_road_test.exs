@@ -94,7 +94,7 @@ defmodule NativeGossip.Network.TrustRoadTest do
   end
 
   defp start({host, {strategy, config}}) do
-    beam = Lan.beam(host)
+    beam = Lan.beam(host, connect_all: false)
     Lan.join(beam, config, strategy)
     {host.number, beam}
   end

@@ -4,10 +4,11 @@ defmodule NativeGossip.Status.AskTest do
 
   alias NativeGossip.Dev.{Await, Inside}
   alias NativeGossip.Test.Topology
+  alias NativeGossip.Topology.Directory
 
   @doc false
   def ask_in_handler(_event, _measurements, %{topology: topology}, test),
-    do: send(test, {:asked, catch_error(NativeGossip.peers(topology))})
+    do: send(test, {:asked, NativeGossip.peers(topology)})
 
   describe "a question" do
     test "to all topologies is answered in the order of their names", %{port: port} do
@@ -27,13 +28,7 @@ defmodule NativeGossip.Status.AskTest do
         native = NativeGossip.Native.open(options, nil)
         loop = spawn_link(fn -> Process.sleep(:infinity) end)
 
-        _ =
-          NativeGossip.Topology.Directory.register(:unserved, options, %{
-            native: native,
-            loop: loop,
-            prober: nil
-          })
-
+        :unserved |> Directory.register(native, options, []) |> Directory.put(:loop, loop)
         send(test, {:loop, loop})
         Process.sleep(:infinity)
       end)
@@ -66,13 +61,12 @@ defmodule NativeGossip.Status.AskTest do
       assert Exception.message(error) =~
                "didn't answer within 5.0 s"
 
-      {:messages, [{:"$gen_call", from, :snapshot}]} = Process.info(loop, :messages)
+      {:messages, [{:"$gen_call", from, _question}]} = Process.info(loop, :messages)
       GenServer.reply(from, %{})
       refute_received _
     end
 
-    # A handler runs in the loop, which would wait for itself.
-    test "in a telemetry handler raises at once", %{port: port} do
+    test "in a telemetry handler is answered", %{port: port} do
       test = self()
       event = NativeGossip.Events.telemetry(:group_joined)
 
@@ -80,8 +74,7 @@ defmodule NativeGossip.Status.AskTest do
 
       on_exit(fn -> :telemetry.detach(test) end)
       start(port)
-      assert_receive {:asked, %RuntimeError{message: message}}
-      assert message =~ "its own telemetry handler"
+      assert_receive {:asked, []}
     end
 
     test "is answered beside many others, and heartbeats go on", %{port: port} do

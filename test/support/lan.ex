@@ -2,8 +2,7 @@ defmodule NativeGossip.Test.Lan do
   @moduledoc """
   Hosts on one network, each with its address, its epmd and BEAM nodes of its own.
 
-  The nodes are started with `-connect_all false`: they connect to whom their strategy tells them,
-  and never because a third node knows both. A mesh is then the strategy's work alone.
+  The nodes have Erlang's default settings. A test that has to prove who dialled passes `connect_all: false`.
   """
   alias NativeGossip.Dev.{Beam, Epmd, Inside, Mesh}
   alias NativeGossip.Test.{Network, Requirement}
@@ -22,13 +21,13 @@ defmodule NativeGossip.Test.Lan do
   A node on a host, called NAME@ADDRESS.
 
   Options: `:name` (`"n"` and the host's number; nil for a node that is not alive), `:connect_all`
-  (false), and those of `NativeGossip.Dev.Beam.start_link/1`.
+  (true), and those of `NativeGossip.Dev.Beam.start_link/1`.
   """
   @spec beam(Network.Host.t(), keyword) :: Beam.t()
   def beam(host, options \\ []) do
     {name, options} = Keyword.pop(options, :name, "n#{host.number}")
     {arguments, options} = Keyword.pop(options, :args, [])
-    {connect_all, options} = Keyword.pop(options, :connect_all, false)
+    {connect_all, options} = Keyword.pop(options, :connect_all, true)
     carrier = if host.family == :inet6, do: ["-proto_dist", "inet6_tcp"], else: []
 
     Beam.start_link(
@@ -36,14 +35,15 @@ defmodule NativeGossip.Test.Lan do
         name: name && full_name(host, name),
         enter: host.enter,
         epmd_port: @epmd_port,
-        args: ["-connect_all", "#{connect_all}"] ++ carrier ++ arguments
+        args: if(connect_all, do: [], else: ~w(-connect_all false)) ++ carrier ++ arguments
       ] ++ options
     )
   end
 
   @doc "Hosts with these numbers and one node on each."
-  @spec beams(GenServer.server(), Enumerable.t()) :: [Beam.t()]
-  def beams(network, numbers), do: Enum.map(numbers, &beam(host(network, &1)))
+  @spec beams(GenServer.server(), Enumerable.t(), keyword) :: [Beam.t()]
+  def beams(network, numbers, options \\ []),
+    do: Enum.map(numbers, &beam(host(network, &1), options))
 
   @spec full_name(Network.Host.t(), String.t()) :: String.t()
   def full_name(host, name), do: name <> "@" <> host.address

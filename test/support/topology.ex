@@ -50,6 +50,13 @@ defmodule NativeGossip.Test.Topology do
     {:ok, supervisor}
   end
 
+  @doc "One of the processes that work for a strategy, or nil."
+  @spec part(pid, module) :: pid | nil
+  def part(strategy, module) do
+    parts = Supervisor.which_children(:sys.get_state(strategy).supervisor)
+    with {_, pid, _, _} <- List.keyfind(parts, module, 0), do: pid
+  end
+
   @doc "A `connect` that takes its time, and fails for every other name."
   @spec pretend(node) :: boolean
   def pretend(node) do

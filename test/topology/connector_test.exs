@@ -103,6 +103,15 @@ defmodule NativeGossip.Topology.ConnectorTest do
     refute log =~ "silent@host"
   end
 
+  def log_event(_event, _measurements, %{node: node}, nil), do: Logger.warning("handled #{node}")
+
+  test "a handler of libcluster's telemetry events can log", %{cluster: cluster} do
+    :telemetry.attach(__MODULE__, [:libcluster, :connect_node, :ok], &__MODULE__.log_event/4, nil)
+    on_exit(fn -> :telemetry.detach(__MODULE__) end)
+    cluster = %{cluster | connect: {Topology, :tell, [self(), true]}}
+    assert capture_log(fn -> Connector.attempt(cluster, :new@host) end) =~ "handled new@host"
+  end
+
   def connect_aloud(answer, node) do
     Logger.warning("connects to #{node}")
     if answer == :raise, do: raise("cannot connect to #{node}"), else: answer

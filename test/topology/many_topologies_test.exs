@@ -41,7 +41,8 @@ defmodule NativeGossip.ManyTopologiesTest do
     assert advice.(start(:"other@127.0.0.1", topologies, ["+SDio", advised])) == []
   end
 
-  defp loop(beam, strategy), do: Beam.call(beam, :sys, :get_state, [strategy]).loop
+  defp loop(beam, strategy),
+    do: Beam.call(beam, NativeGossip.Test.Topology, :part, [strategy, NativeGossip.Topology.Loop])
 
   defp serving(beam, loops) do
     processes = Beam.call(beam, Enum, :map, [loops, &:erlang.process_info/1])

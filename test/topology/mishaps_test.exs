@@ -8,7 +8,8 @@ defmodule NativeGossip.MishapsTest do
 
   alias Cluster.Strategy.State
   alias NativeGossip.{Native, Options, Strategy}
-  alias NativeGossip.Topology.{Connector, Seeds}
+  alias NativeGossip.Topology.{Connector, Loop, Seeds}
+  alias NativeGossip.Test.Topology
   alias NativeGossip.Dev.{Await, FreePort}
 
   @secret "hunter2 and 20 letters"
@@ -41,16 +42,11 @@ defmodule NativeGossip.MishapsTest do
   defp start(state \\ state()) do
     Process.flag(:trap_exit, true)
     {:ok, strategy} = Strategy.start_link([state])
-    on_exit(fn -> Process.exit(strategy, :kill) end)
+    on_exit(fn -> Await.until("it has ended", fn -> Process.alive?(strategy) end, &not/1) end)
     strategy
   end
 
-  defp linked(strategy, initial_call) do
-    {:links, links} = Process.info(strategy, :links)
-    Enum.find(links, &(is_pid(&1) and :proc_lib.translate_initial_call(&1) == initial_call))
-  end
-
-  defp seeds(strategy), do: linked(strategy, {Seeds, :init, 1})
+  defp seeds(strategy), do: Topology.part(strategy, Seeds)
 
   defp crash_log(strategy, crash) do
     capture_log(fn ->
@@ -62,7 +58,7 @@ defmodule NativeGossip.MishapsTest do
   end
 
   defp spoil(strategy) do
-    :sys.replace_state(strategy, fn _ -> :spoiled end)
+    :sys.replace_state(strategy, &%{&1 | connector: :spoiled})
     send(strategy, {:gossip_peer, node()})
   end
 
@@ -123,20 +119,18 @@ defmodule NativeGossip.MishapsTest do
     refute log =~ @secret
   end
 
-  test "where the loop or the seeds' process ends, the strategy does, with no report of its own" do
-    for part <- [:loop, :seeds] do
-      strategy = start()
-      pid = if part == :loop, do: :sys.get_state(strategy).loop, else: seeds(strategy)
-      refute crash_log(strategy, fn -> Process.exit(pid, :kill) end) =~ ~r/\[error\]|terminating/
-    end
+  test "if the loop ends, the strategy does, with no report of its own" do
+    strategy = start()
+    loop = Topology.part(strategy, Loop)
+    refute crash_log(strategy, fn -> Process.exit(loop, :kill) end) =~ ~r/\[error\]|terminating/
   end
 
   @tag :capture_log
   test "neither the state nor the status of a process shows the secret" do
     strategy = start()
-    loop = :sys.get_state(strategy).loop
+    loop = Topology.part(strategy, Loop)
 
-    for pid <- [strategy, seeds(strategy)] do
+    for pid <- [strategy, :sys.get_state(strategy).supervisor, seeds(strategy), loop] do
       refute shown(:sys.get_state(pid)) =~ @secret
       refute shown(:sys.get_status(pid)) =~ @secret
     end

@@ -26,7 +26,7 @@ defmodule NativeGossip.RunningNodeTest do
   test "each module is loaded twice, and the old one purged, under a strategy that runs",
        %{beam: beam, strategy: strategy} do
     parts = parts(beam, strategy)
-    [prober, _loop, seeds, _registry] = parts
+    [prober, seeds, _loop, _reporter] = parts
     assert Beam.call(beam, :proc_lib, :translate_initial_call, [prober]) == {Prober, :init, 1}
     assert Beam.call(beam, :proc_lib, :translate_initial_call, [seeds]) == {Seeds, :init, 1}
     modules = modules()
@@ -87,8 +87,8 @@ defmodule NativeGossip.RunningNodeTest do
   end
 
   defp parts(beam, strategy) do
-    %{prober: prober, parts: parts} = Beam.call(beam, :sys, :get_state, [strategy])
-    [prober | parts]
+    %{supervisor: supervisor} = Beam.call(beam, :sys, :get_state, [strategy])
+    for {_id, pid, _, _} <- Beam.call(beam, Supervisor, :which_children, [supervisor]), do: pid
   end
 
   defp send_in(beam, pid, message), do: Beam.call(beam, :erlang, :send, [pid, message])

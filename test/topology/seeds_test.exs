@@ -30,7 +30,13 @@ defmodule NativeGossip.Topology.SeedsTest do
       overrides ++ [resolve: resolve, send_after: fn _, _, ms -> send(test, {:pause, ms}) end]
 
     options = Options.validate!(config, :seeds)
-    {:ok, seeds} = Seeds.start_link(options, :seeds, {__MODULE__, :publish, [test]}, overrides)
+
+    {:ok, seeds} =
+      Seeds.start_link(
+        %{topology: :seeds, options: options},
+        [publish: {__MODULE__, :publish, [test]}] ++ overrides
+      )
+
     assert_received {:published, literals, []}
     {seeds, literals}
   end
@@ -80,11 +86,5 @@ defmodule NativeGossip.Topology.SeedsTest do
     assert {[^literal | rest], [:seeds_cut]} = answer("app", {:ok, many})
     assert length(rest) == 255
     assert_receive {:line, :warning, "[seeds_cut] " <> _}
-  end
-
-  test "it stops with its owner, even if that exits normally" do
-    {seeds, _} = Task.await(Task.async(fn -> start(seeds: "10.0.0.5") end))
-    monitor = Process.monitor(seeds)
-    assert_receive {:DOWN, ^monitor, _, _, _}
   end
 end

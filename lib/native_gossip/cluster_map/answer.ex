@@ -3,7 +3,7 @@ defmodule NativeGossip.ClusterMap.Answer do
   # One node's contribution to a map. Other versions call `give/1` and read its result, so it contains only maps, lists,
   # strings and numbers. A reader ignores unknown keys, and treats a value of the wrong type as missing.
 
-  alias NativeGossip.{Diagnosis, Finding, Peer, Status, Words}
+  alias NativeGossip.{Diagnosis, Finding, Peer, Snapshot, Status, Words}
   alias NativeGossip.Topology.Directory
 
   # The asking node holds the answers of the whole cluster in memory.
@@ -48,7 +48,7 @@ defmodule NativeGossip.ClusterMap.Answer do
   @spec give(topology :: term) :: map
   def give(topology) do
     entries = Directory.all()
-    snapshots = for %{topology: ^topology} = entry <- entries, do: Directory.snapshot!(entry)
+    snapshots = for %{topology: ^topology} = entry <- entries, do: Snapshot.take!(entry)
     {statuses, peers} = Enum.unzip(snapshots)
 
     # Two supervisors may run the same topology.

@@ -38,7 +38,7 @@ defmodule NativeGossip.Options.Type do
       {:error, :green}
   """
   @spec parse(t, given :: term) :: {:ok, term} | {:error, wrong :: term}
-  def parse({:integer, range}, given), do: check(given, is_integer(given) and given in range)
+  def parse({:integer, first..last//_}, given), do: check(given, given in first..last//1)
   def parse({:one_of, atoms}, given), do: check(given, given in atoms)
 
   def parse({:list, type, max}, given) do
@@ -46,9 +46,14 @@ defmodule NativeGossip.Options.Type do
     parsed = Enum.map(values, &parse(type, &1))
 
     cond do
-      error = List.keyfind(parsed, :error, 0) -> error
-      length(values) in 1..max -> {:ok, for({:ok, value} <- parsed, uniq: true, do: value)}
-      true -> {:error, given}
+      error = List.keyfind(parsed, :error, 0) ->
+        error
+
+      values != [] and length(values) <= max ->
+        {:ok, for({:ok, value} <- parsed, uniq: true, do: value)}
+
+      true ->
+        {:error, given}
     end
   end
 

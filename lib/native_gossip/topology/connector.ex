@@ -2,14 +2,10 @@ defmodule NativeGossip.Topology.Connector do
   @moduledoc false
   # The connection attempts in flight. Each runs in a linked task, because a silent peer blocks it for seconds. The core
   # limits their number. The owner traps exits and passes unknown messages to `ended/2`.
-  #
-  # `Cluster.Strategy.connect_nodes/4` logs every attempt, so it is muted: the core logs changes instead. The user's
-  # `connect` and `list_nodes` can still log.
-
-  require Logger
 
   alias Cluster.Strategy.State
-  alias NativeGossip.Witness
+  alias NativeGossip.Topology.Distribution
+  alias NativeGossip.{Log, Native, Witness}
 
   # The deadline is for a custom `connect` that hangs. Erlang gives each of these steps `net_setuptime` (7 s by default)
   # and should time out first: finding the port, connecting, and two rounds of the handshake.
@@ -25,7 +21,7 @@ defmodule NativeGossip.Topology.Connector do
   """
   @spec new(State.t(), keyword) :: t
   def new(%State{} = cluster, options \\ []) do
-    deadline = Keyword.get(options, :deadline, @steps * :net_kernel.connecttime())
+    deadline = Keyword.get(options, :deadline, @steps * Distribution.setup_time())
     %__MODULE__{cluster: %{cluster | config: []}, deadline: deadline}
   end
 
@@ -56,7 +52,7 @@ defmodule NativeGossip.Topology.Connector do
   @doc """
   Notes a :nodeup or :nodedown for the outcome of the attempt in flight. Returns `:settled` if there is none.
   """
-  @spec notice(t, node, :connected | :down) :: {:unsettled, t} | :settled
+  @spec notice(t, node, Native.outcome()) :: {:unsettled, t} | :settled
   def notice(connector, node, change) do
     case connector.refs do
       %{^node => ref} -> {:unsettled, put_in(connector.attempts[ref].noticed, change)}
@@ -67,7 +63,7 @@ defmodule NativeGossip.Topology.Connector do
   @doc """
   Whether this message says that an attempt has ended, and how.
   """
-  @spec ended(t, message :: term) :: {node, :connected | :unreachable | :down, t} | :not_ours
+  @spec ended(t, message :: term) :: {node, Native.outcome(), t} | :not_ours
   def ended(%{attempts: attempts} = connector, {ref, result}) when is_map_key(attempts, ref) do
     finish(connector, ref, if(result == :ok, do: :connected, else: :unreachable))
   end
@@ -95,47 +91,27 @@ defmodule NativeGossip.Topology.Connector do
      %{connector | attempts: attempts, refs: refs}}
   end
 
-  defp outcome(:connected, :down), do: :down
+  defp outcome(:connected, ended) when ended in [:down, :timed_out], do: ended
   defp outcome(:unreachable, :connected), do: :connected
   defp outcome(result, _noticed), do: result
 
   @doc "Runs in the task."
   @spec attempt(State.t(), node) :: :ok | {:error, term}
   def attempt(%State{topology: topology, connect: connect, list_nodes: list_nodes}, node) do
-    mute()
-    connect = {__MODULE__, :call_aloud, [connect]}
-    list_nodes = {__MODULE__, :call_aloud, [list_nodes]}
+    Log.drop_libcluster_lines()
+    connect = {__MODULE__, :connect, [connect]}
     Cluster.Strategy.connect_nodes(topology, connect, list_nodes, [node])
   catch
     kind, reason ->
-      unmute()
       words = Exception.format_banner(kind, reason, __STACKTRACE__)
       Witness.note(node, {:connect_crashed, words})
       :erlang.raise(kind, reason, __STACKTRACE__)
   end
 
-  @spec call_aloud({module, atom, list}) :: term
-  def call_aloud(mfa), do: apply_aloud(mfa, [])
-
-  @spec call_aloud({module, atom, list}, node) :: term
-  def call_aloud(mfa, node) do
+  @doc "Calls the topology's `connect`."
+  @spec connect({module, atom, list}, node) :: term
+  def connect({module, function, arguments}, node) do
     _ = Witness.observe(node)
-    apply_aloud(mfa, [node])
-  end
-
-  defp apply_aloud({module, function, arguments}, more) do
-    unmute()
-    answer = apply(module, function, arguments ++ more)
-    mute()
-    answer
-  end
-
-  # Logger.disable/1 and Logger.enable/1 are what Elixir had before 1.15.
-  if function_exported?(Logger, :put_process_level, 2) do
-    defp mute, do: Logger.put_process_level(self(), :none)
-    defp unmute, do: Logger.delete_process_level(self())
-  else
-    defp mute, do: Logger.disable(self())
-    defp unmute, do: Logger.enable(self())
+    apply(module, function, arguments ++ [node])
   end
 end

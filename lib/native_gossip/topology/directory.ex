@@ -1,44 +1,61 @@
 defmodule NativeGossip.Topology.Directory do
   @moduledoc false
-  # Finds the topologies that run on this node, and asks them for their state.
-  # The registry has duplicate keys because two supervisors may use the same topology name.
+  # Finds the topologies that run on this node, and their processes.
+  #
+  # Each strategy owns an ETS table with this module's name. So an entry lasts exactly as long as its strategy, whatever
+  # happens to the application, and two supervisors may use the same topology name.
 
-  alias NativeGossip.{Events, Native, Options, Peer, Prober, Status, Words}
-  alias NativeGossip.Topology.Loop
+  alias NativeGossip.{Events, Native, Options, Words}
 
-  # A loop that has a scheduler answers within milliseconds.
-  @timeout_ms 5_000
-
+  @typedoc "`options` has no secret, so that crash reports and `:sys.get_state/1` can't show it."
   @type entry :: %{
           topology: term,
           strategy: pid,
           native: Native.t(),
-          loop: pid,
-          prober: pid | nil,
+          table: :ets.tid(),
+          options: map,
+          heartbeat_form: Options.heartbeat_form(),
+          warnings: [Events.t()],
           fingerprint: non_neg_integer
         }
 
-  @spec child_spec(term) :: Supervisor.child_spec()
-  def child_spec(_), do: Registry.child_spec(keys: :duplicate, name: __MODULE__)
+  @doc "Registers the caller's topology. It is found as soon as it has a `:loop`."
+  @spec register(topology :: term, Native.t(), Options.t(), [Events.t()]) :: entry
+  def register(topology, native, options, warnings) do
+    entry = %{
+      topology: topology,
+      strategy: self(),
+      native: native,
+      table: :ets.new(__MODULE__, [:public]),
+      options: options |> Map.from_struct() |> Map.delete(:secret),
+      heartbeat_form: Options.heartbeat_form(options),
+      warnings: warnings ++ duplicate(options),
+      fingerprint: fingerprint(options)
+    }
 
-  @doc """
-  Registers the caller's topology, and links the caller to the returned process. Returns nil if the application isn't
-  started: the strategy then works, but can't be found.
-  """
-  @spec register(topology :: term, Options.t(), parts :: map) :: pid | nil
-  def register(topology, options, parts) do
-    if Process.whereis(__MODULE__) do
-      # After a crash, the registry and the strategies restart at the same time. This waits for the registry.
-      _ = Supervisor.which_children(__MODULE__)
-      parts = Map.put(parts, :fingerprint, fingerprint(options))
-      {:ok, registry} = Registry.register(__MODULE__, topology, parts)
-      registry
-    end
+    put(entry, :entry, entry)
+    entry
   end
 
-  @doc "A warning if a running topology already finds the same nodes."
-  @spec duplicate(Options.t()) :: [Events.t()]
-  def duplicate(options) do
+  @doc "Stores what changes while a topology runs, such as the pid of one of its processes."
+  @spec put(entry, key :: term, value :: term) :: :ok
+  def put(entry, key, value) do
+    true = :ets.insert(entry.table, {key, value})
+    :ok
+  rescue
+    # The strategy has just stopped.
+    ArgumentError -> :ok
+  end
+
+  @spec get(%{:table => :ets.table(), optional(atom) => term}, key :: term) :: term
+  def get(entry, key) do
+    :ets.lookup_element(entry.table, key, 2)
+  rescue
+    ArgumentError -> nil
+  end
+
+  # A warning if a running topology already finds the same nodes.
+  defp duplicate(options) do
     case Enum.find(all(), &(&1.fingerprint == fingerprint(options))) do
       nil -> []
       %{topology: other} -> [{:option_warning, %{warning: :same_topology, other: other}}]
@@ -51,15 +68,14 @@ defmodule NativeGossip.Topology.Directory do
   @doc "All running topologies, sorted by name."
   @spec all() :: [entry]
   def all do
-    everything = [{{:"$1", :"$2", :"$3"}, [], [{{:"$1", :"$2", :"$3"}}]}]
+    entries =
+      for table <- :ets.all(),
+          :ets.info(table, :name) == __MODULE__,
+          entry = get(%{table: table}, :entry),
+          get(entry, :loop),
+          do: entry
 
-    # A process keeps its entry for a moment after it exits.
-    for {topology, strategy, parts} <- Enum.sort(Registry.select(__MODULE__, everything)),
-        Process.alive?(strategy),
-        do: Map.merge(parts, %{topology: topology, strategy: strategy})
-  rescue
-    # The registry isn't running.
-    ArgumentError -> []
+    Enum.sort_by(entries, &{&1.topology, &1.strategy})
   end
 
   @spec find!(topology :: term | pid) :: entry
@@ -81,41 +97,9 @@ defmodule NativeGossip.Topology.Directory do
   end
 
   defp running([]),
-    do: "Start the application :native_gossip, then Cluster.Supervisor with NativeGossip.Strategy"
+    do: "Start Cluster.Supervisor with NativeGossip.Strategy"
 
   defp running(entries), do: "Running: #{Words.list(entries, &inspect(&1.topology))}"
-
-  @doc "The status and the peers of a topology."
-  @spec snapshot(entry) :: {:ok, {Status.t(), [Peer.t()]}} | {:error, Exception.t()}
-  def snapshot(entry) do
-    case Loop.snapshot(entry.loop, entry.native, @timeout_ms) do
-      {:ok, facts} -> {:ok, Status.new(entry.topology, facts, Prober.results(entry.prober))}
-      {:error, reason} -> {:error, exception(reason, "topology #{inspect(entry.topology)}")}
-    end
-  end
-
-  @spec snapshot!(entry) :: {Status.t(), [Peer.t()]}
-  def snapshot!(entry) do
-    case snapshot(entry) do
-      {:ok, snapshot} -> snapshot
-      {:error, exception} -> raise exception
-    end
-  end
-
-  defp exception(:stopped, topology), do: ArgumentError.exception("#{topology} has stopped")
-
-  defp exception(:own_loop, topology) do
-    RuntimeError.exception(
-      "#{topology} can't answer its own telemetry handler. Ask from another process"
-    )
-  end
-
-  defp exception(:timeout, topology) do
-    RuntimeError.exception(
-      "#{topology} didn't answer within #{Words.span(@timeout_ms)}. Check the load of this host, " <>
-        "or start the VM with more dirty IO schedulers (+SDio 16)"
-    )
-  end
 
   @doc "The supervisor of a strategy and its child spec, or nil if no supervisor can restart it."
   @spec child(entry) :: {supervisor :: pid, :supervisor.child_spec()} | nil

@@ -1,12 +1,13 @@
 defmodule NativeGossip.Topology.Loop do
   @moduledoc false
-  # The process that serves the Rust loop on a dirty IO scheduler. Between two slices it emits events and answers
-  # questions. It must not trap exits: a process that does won't notice them inside a NIF.
+  # The process that serves the Rust loop on a dirty IO scheduler. Between two slices it passes events on and answers
+  # questions. It must never wait for another process, or the heartbeats would stop. Nor may it trap exits: a process
+  # that does won't notice them inside a NIF.
 
   use GenServer
 
-  alias NativeGossip.{Events, Finding, Native, Options, Prober}
-  alias NativeGossip.Topology.{Directory, NodeWatch}
+  alias NativeGossip.{Finding, Native, Options, Words}
+  alias NativeGossip.Topology.{Directory, NodeWatch, Reporter}
 
   # In ms. System messages, code purging and garbage collection wait for the end of a slice. Longer ones save little CPU.
   @slice 2_000
@@ -18,20 +19,21 @@ defmodule NativeGossip.Topology.Loop do
   # each serves for this time (in ms) when its turn comes.
   @turn 50
 
-  @type about :: %{
-          topology: atom,
-          heartbeat_form: Options.heartbeat_form(),
-          authentication: :compatible | :required,
-          prober: pid | nil,
-          warnings: [Events.t()]
-        }
+  # In ms. A loop that has a scheduler answers within a few.
+  @timeout 5_000
 
-  @doc "Like `Native.open/2`, but raises a readable error that starts with `failed`, and keeps the secret out of it."
-  @spec open(Options.t(), refresh_ms :: pos_integer | nil, failed :: String.t()) :: Native.t()
+  @doc """
+  Like `Native.open/2`, but raises a readable error that starts with `failed`, and keeps the secret out of it.
+  `failed` is lazy, because outside a release, loading `Inspect` would delay the first heartbeat by 15 ms.
+  """
+  @spec open(Options.t(), refresh_ms :: pos_integer | nil, failed :: (... -> String.t())) ::
+          Native.t()
   def open(options, refresh_ms, failed) do
     Native.open(options, refresh_ms)
   rescue
-    error -> reraise readable(error, failed), without_arguments(__STACKTRACE__)
+    error ->
+      reraise readable(error, failed.()),
+              without_arguments(__STACKTRACE__)
   end
 
   defp readable(%ErlangError{original: {errno, text}}, failed) when is_binary(text) do
@@ -55,46 +57,35 @@ defmodule NativeGossip.Topology.Loop do
     end
   end
 
-  @doc """
-  Starts the process, linked to the owner of the loop. It serves the loop after `begin/1`.
-  """
-  @spec start_link(Native.t(), about) :: GenServer.on_start()
-  def start_link(loop, about), do: GenServer.start_link(__MODULE__, {loop, about})
+  @spec start_link(Directory.entry()) :: GenServer.on_start()
+  def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
   @doc """
-  Begins to serve. Register the topology first, as handlers of its events may ask about it.
+  Calls a function with the Rust loop between two slices, once all that was reported to it before has taken effect.
+  After an error, no answer arrives later.
   """
-  @spec begin(pid) :: :ok
-  def begin(process), do: GenServer.cast(process, :begin)
-
-  @doc "Replaces the addresses of the seeds, and the warnings about them."
-  @spec set_seeds(pid, Native.t(), [{:inet.ip_address(), :inet.port_number()}], [Events.t()]) ::
-          :ok
-  def set_seeds(process, loop, targets, warnings) do
-    :ok = Native.set_seeds(loop, targets)
-    GenServer.cast(process, {:seeds, warnings})
-  end
-
-  @doc "Interrupts the slice and returns `facts/2`. After an error, no answer arrives later."
-  @spec snapshot(pid, Native.t(), timeout) ::
-          {:ok, map} | {:error, :own_loop | :stopped | :timeout}
-  def snapshot(process, _loop, _timeout) when process == self(), do: {:error, :own_loop}
-
-  def snapshot(process, loop, timeout) do
-    request = :gen_server.send_request(process, :snapshot)
-    :ok = Native.interrupt(loop)
+  @spec ask(Directory.entry(), (Native.t() -> answer), pos_integer) ::
+          {:ok, answer} | {:error, Exception.t()}
+        when answer: term
+  def ask(entry, question, timeout \\ @timeout) do
+    request = :gen_server.send_request(Directory.get(entry, :loop), {:ask, question})
+    :ok = Native.interrupt(entry.native)
 
     case :gen_server.receive_response(request, timeout) do
-      {:reply, answer} -> {:ok, answer}
-      {:error, _reason} -> {:error, :stopped}
-      :timeout -> {:error, :timeout}
+      {:reply, answer} ->
+        {:ok, answer}
+
+      {:error, _reason} ->
+        {:error, ArgumentError.exception("topology #{inspect(entry.topology)} has stopped")}
+
+      :timeout ->
+        message =
+          "topology #{inspect(entry.topology)} didn't answer within #{Words.span(timeout)}. " <>
+            "Check the load of this host, or start the VM with more dirty IO schedulers (+SDio 16)"
+
+        {:error, RuntimeError.exception(message)}
     end
   end
-
-  @doc "What a status is made from. Only the process that serves the loop may call this."
-  @spec facts(Native.t(), [Events.t()]) :: %{status: map, peers: [map], warnings: [Events.t()]}
-  def facts(loop, warnings),
-    do: %{status: Native.status(loop), peers: Native.peers(loop), warnings: warnings}
 
   @doc """
   Whether the loops of this BEAM take turns, as they may use only half of its dirty IO schedulers.
@@ -124,31 +115,25 @@ defmodule NativeGossip.Topology.Loop do
     if turns == 0, do: {:serve, left}, else: {:wait, left + (turns - 1) * @turn}
   end
 
-  @impl GenServer
-  def init({loop, about}),
-    do: {:ok, %{loop: loop, about: about, watch: {:unnamed_since, now()}, seed_warnings: []}}
-
   # A timeout of 0 means: once there are no more messages.
   @impl GenServer
-  def handle_cast(:begin, state), do: {:noreply, state, 0}
+  def init(entry) do
+    Directory.put(entry, :loop, self())
+    {:ok, %{entry: entry, watch: {:unnamed_since, now()}}, 0}
+  end
 
-  def handle_cast({:seeds, warnings}, state),
-    do: {:noreply, %{state | seed_warnings: warnings}, 0}
-
+  # Serves before each answer, so that heartbeats don't wait for many questions.
   @impl GenServer
-  def handle_call(:snapshot, _from, %{about: about} = state) do
-    state = %{state | watch: watch(state.watch, about)}
-    of_node = NodeWatch.warnings(state.watch, about.authentication)
-    facts = facts(state.loop, of_node ++ about.warnings ++ state.seed_warnings)
-    # Serves before the next question, so that heartbeats don't wait for many.
-    {:reply, facts, state, {:continue, :answered}}
+  def handle_call({:ask, question}, _from, state) do
+    with {:noreply, state, 0} <- serve(state, 0),
+         do: {:reply, question.(state.entry.native), state, {:continue, :answered}}
   end
 
   @impl GenServer
   def handle_continue(:answered, state) do
     # The answer may have megabytes, and this process hardly allocates anything that would collect them.
     :erlang.garbage_collect()
-    serve(state, 0)
+    {:noreply, state, 0}
   end
 
   @impl GenServer
@@ -156,7 +141,7 @@ defmodule NativeGossip.Topology.Loop do
     loops = Native.loops()
 
     if loops > at_once() do
-      place = Enum.find_index(Directory.all(), &(&1.loop == self())) || 0
+      place = Enum.find_index(Directory.all(), &(&1.table == state.entry.table)) || 0
 
       case turn(place, loops, at_once(), now()) do
         {:serve, left} -> serve(state, left)
@@ -167,13 +152,12 @@ defmodule NativeGossip.Topology.Loop do
     end
   end
 
-  # A handler of events may have left messages.
   def handle_info(_stray, state), do: {:noreply, state, 0}
 
-  defp serve(%{loop: loop, about: about} = state, slice) do
-    state = %{state | watch: watch(state.watch, about)}
-    {status, events} = Native.serve(loop, name(), debug(), slice)
-    Enum.each(events, &emit(&1, state))
+  defp serve(%{entry: entry} = state, slice) do
+    state = %{state | watch: watch(state.watch, entry)}
+    {status, events} = Native.serve(entry.native, name(), debug(), slice)
+    Enum.each(events, &pass_on(&1, entry))
 
     case status do
       :serving -> {:noreply, state, 0}
@@ -182,35 +166,21 @@ defmodule NativeGossip.Topology.Loop do
   end
 
   # A node that is started with `--name undefined` gets its name from the first node that it connects to.
-  defp name do
-    dynamic? = match?(%{name_type: :dynamic}, :net_kernel.get_state())
-    if dynamic? and node() == :nonode@nohost, do: :dynamic, else: node()
-  end
+  defp name, do: if(Node.alive?() and node() == :nonode@nohost, do: :dynamic, else: node())
 
-  defp watch(before, %{topology: topology} = about) do
+  defp watch(before, entry) do
     {news, watch} = NodeWatch.observe(before, Node.alive?(), now())
-    if news, do: Events.emit(topology, {news, %{node: node()}})
+    if news, do: Reporter.report(entry, {news, %{node: node()}})
 
     # The node gets its final cookie together with its name.
-    if watch == :named and before != :named,
-      do: Enum.each(NodeWatch.warnings(watch, about.authentication), &Events.emit(topology, &1))
-
+    if watch == :named and before != :named, do: Reporter.report(entry, :named)
     watch
   end
 
-  # The name became an atom when the node was announced.
-  defp emit({:probe_due, %{node: name}}, state) do
-    heard_from = Enum.find_value(Native.peers(state.loop), &(&1.name == name && &1.address))
-    Prober.probe(state.about.prober, String.to_existing_atom(name), heard_from)
-  end
+  defp pass_on({:probe_due, _fields} = event, entry),
+    do: GenServer.cast(Directory.get(entry, :prober), event)
 
-  # Rust doesn't know the form in the words of the options.
-  defp emit({:group_joined, fields}, %{about: about}) do
-    event = {:group_joined, Map.put(fields, :heartbeat_form, about.heartbeat_form)}
-    Events.emit(about.topology, event)
-  end
-
-  defp emit(event, state), do: Events.emit(state.about.topology, event)
+  defp pass_on(event, entry), do: Reporter.report(entry, event)
 
   defp now, do: System.monotonic_time(:millisecond)
 

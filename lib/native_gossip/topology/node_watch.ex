@@ -26,11 +26,13 @@ defmodule NativeGossip.Topology.NodeWatch do
   A cookie that Erlang generates has twenty letters, which all follow from a 36-bit number (auth.erl). A node that
   connects sends a digest of its cookie, so anyone who can forge a heartbeat can search for it offline.
   """
-  @spec warnings(t, :compatible | :required) :: [Events.t()]
-  def warnings(:named, :required), do: []
-
-  def warnings(:named, :compatible),
-    do: if("#{Node.get_cookie()}" =~ ~r/\A[A-Z]{20}\z/, do: [{:cookie_weak, %{}}], else: [])
-
-  def warnings(_unnamed, _authentication), do: [{:node_unnamed, %{node: node()}}]
+  @spec warnings(options :: map) :: [Events.t()]
+  def warnings(options) do
+    cond do
+      not Node.alive?() -> [{:node_unnamed, %{node: node()}}]
+      options.authentication == :required -> []
+      "#{Node.get_cookie()}" =~ ~r/\A[A-Z]{20}\z/ -> [{:cookie_weak, %{}}]
+      true -> []
+    end
+  end
 end

@@ -5,7 +5,8 @@ defmodule NativeGossip.Topology.Seeds do
 
   use GenServer
 
-  alias NativeGossip.{Address, Events, Log, Options}
+  alias NativeGossip.{Address, Events, Log, Native, Options}
+  alias NativeGossip.Topology.Directory
 
   # Pauses between rounds: if all names resolve, and if some don't.
   @refresh_ms 30_000
@@ -14,7 +15,7 @@ defmodule NativeGossip.Topology.Seeds do
   # A resolver asks its second name server after 5 s.
   @timeout_ms 10_000
 
-  @enforce_keys [:owner, :topology, :family, :seeds, :publish]
+  @enforce_keys [:topology, :family, :seeds, :publish]
   defstruct @enforce_keys ++
               [
                 resolve: &:inet.getaddrs/2,
@@ -26,29 +27,31 @@ defmodule NativeGossip.Topology.Seeds do
               ]
 
   @doc """
-  Starts the process, which stops with its caller.
-
-  `publish` is called with two more arguments: all targets, and the warnings that currently apply. It is an MFA because
-  a closure wouldn't survive a code reload. Tests replace `:resolve`, `:send_after` and `:timeout`.
+  Starts the process. Tests replace `:resolve`, `:send_after`, `:timeout` and `:publish`, which is an MFA because a closure
+  wouldn't survive a code reload.
   """
-  @spec start_link(Options.t(), topology :: atom, publish :: {module, atom, list}, keyword) ::
-          GenServer.on_start()
-  def start_link(options, topology, publish, overrides \\ []) do
+  @spec start_link(Directory.entry(), keyword) :: GenServer.on_start()
+  def start_link(%{options: options} = entry, overrides \\ []) do
     state = %__MODULE__{
-      owner: self(),
-      topology: topology,
+      topology: entry.topology,
       family: Address.family(options.multicast_addr),
       seeds: options.seeds,
-      publish: publish
+      publish: {__MODULE__, :publish, [entry]}
     }
 
     GenServer.start_link(__MODULE__, struct!(state, overrides))
   end
 
+  @doc "Gives the loop its targets, and the status the warnings that currently apply."
+  @spec publish(Directory.entry(), [{:inet.ip_address(), :inet.port_number()}], [Events.t()]) ::
+          :ok
+  def publish(entry, targets, warnings) do
+    :ok = Native.set_seeds(entry.native, targets)
+    Directory.put(entry, :seed_warnings, warnings)
+  end
+
   @impl true
   def init(state) do
-    # The link doesn't stop this process if the owner exits normally.
-    Process.monitor(state.owner)
     send(self(), :round)
     {:ok, publish(state)}
   end
@@ -59,9 +62,6 @@ defmodule NativeGossip.Topology.Seeds do
     state.send_after.(self(), :round, if(state.failures == %{}, do: @refresh_ms, else: @retry_ms))
     {:noreply, state}
   end
-
-  def handle_info({:DOWN, _ref, :process, owner, _reason}, %{owner: owner} = state),
-    do: {:stop, :normal, state}
 
   def handle_info(_stray, state), do: {:noreply, state}
 

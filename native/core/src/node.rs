@@ -91,7 +91,7 @@ impl<R: CryptoRng> Node<R> {
         }
     }
 
-    /// Stops for good: announces it in a last burst if we sign, then sends nothing and connects to no node.
+    /// Stops for good: announces it in a last burst, then sends nothing and connects to no node.
     pub fn drain(&mut self, now: Now) {
         self.engine.drain(now.time);
     }
@@ -240,7 +240,9 @@ impl<R: CryptoRng> Node<R> {
     fn log_events(&mut self, now: Time) {
         for event in self.engine.take_events() {
             match event {
-                Event::PeerConnected(_) | Event::ProbeDue(_) => self.alerts.push(event),
+                Event::PeerConnected(_)
+                | Event::PeerDisconnected { .. }
+                | Event::ProbeDue { .. } => self.alerts.push(event),
                 _ => self.alerts.push_forgeable(now, event),
             }
         }

@@ -22,8 +22,9 @@ use crate::{
 const COALESCING_TIME: Duration = Duration::from_micros(250);
 
 /// A slice with events lasts this long, so that events that happen together are reported together: ending a slice and
-/// starting the next one costs more than connecting to a peer.
-const EVENT_DELAY: Duration = Duration::from_millis(10);
+/// starting the next one costs more than connecting to a peer. It also lets a node that starts connect before it logs,
+/// which may have to load a dozen modules.
+const EVENT_DELAY: Duration = Duration::from_millis(50);
 
 /// Identifies this process, so that its nodes recognise each other's heartbeats.
 static BEAM: LazyLock<u32> = LazyLock::new(rand::random);
@@ -56,6 +57,7 @@ impl Driver {
             handle: handle.clone(),
             commands,
         };
+        handle.publish_readiness(driver.node.readiness(driver.clock.now()));
         Ok((driver, handle))
     }
 

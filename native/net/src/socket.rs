@@ -13,7 +13,7 @@ use native_gossip_core::{NetworkConfig, event::SocketStep};
 use crate::sys;
 
 /// Room for heartbeats that arrive between two slices. With the 8 KiB of `gen_udp`, half of 100,000 a second in bursts of
-/// 64 are lost (`bin/bench loss`).
+/// 64 are lost.
 const RECEIVE_BUFFER: usize = 1 << 20;
 
 /// Packets to hosts that don't answer ARP wait in it for 3 s. Linux grants 213 KB, and counts each packet twice.

@@ -60,6 +60,7 @@ fn report(
         "connected" => Report::Connected,
         "unreachable" => Report::Unreachable,
         "down" => Report::Down,
+        "timed_out" => Report::TimedOut,
         _ => return Err(Error::BadArg),
     };
     if let Some(node) = terms::node_name(node)? {

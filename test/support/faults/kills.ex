@@ -4,6 +4,8 @@ defmodule NativeGossip.Test.Faults.Kills do
   topology hears again.
   """
   alias NativeGossip.Dev.{Await, Inside}
+  alias NativeGossip.Test.Topology
+  alias NativeGossip.Topology.Loop
 
   @targets [:strategy, :loop, :supervisor]
   @ways [:kill, :crash]
@@ -26,7 +28,7 @@ defmodule NativeGossip.Test.Faults.Kills do
   end
 
   defp pid(:strategy, strategy), do: strategy
-  defp pid(:loop, strategy), do: :sys.get_state(strategy).loop
+  defp pid(:loop, strategy), do: Topology.part(strategy, Loop)
   defp pid(:supervisor, _strategy), do: Process.whereis(Inside)
 
   defp end_by(pid, _target, :kill), do: Process.exit(pid, :kill)

@@ -26,6 +26,20 @@ defmodule NativeGossip.Test.Network.Filter do
     )
   end
 
+  @doc "The host rejects all TCP from others, also on existing connections."
+  @spec reject_tcp(Host.t()) :: :ok
+  def reject_tcp(host),
+    do: add_rules(host, :refuse, input: "iifname != lo meta l4proto tcp reject with tcp reset")
+
+  @doc "Other hosts don't learn that this one closes a connection, as when it loses power."
+  @spec hide_closing(Host.t()) :: :ok
+  def hide_closing(host),
+    do: add_rules(host, :drops, output: "oifname != lo tcp flags & (fin | rst) != 0 drop")
+
+  @doc "Removes all rules of the host."
+  @spec clear(Host.t()) :: :ok
+  def clear(host), do: Namespace.run(host.enter, ~w(nft flush ruleset))
+
   @doc "Nothing passes between two hosts by TCP any more, either way. Heartbeats do."
   @spec block_tcp(Host.t(), Host.t()) :: :ok
   def block_tcp(host, other) do

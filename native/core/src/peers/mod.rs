@@ -1,22 +1,31 @@
 //! The table of peers.
 
+mod failures;
 mod peer;
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
-use self::peer::Peer;
+use self::{
+    failures::Failures,
+    peer::{Peer, State},
+};
 use crate::{
     Event, NodeName, Now, RecvMeta, Refusal, Time,
     budget::{NewNames, PROBES},
     dials::Dials,
+    event::DisconnectReason,
     replay::{Loss, Window},
     status::{HeartbeatForm, PeerState, PeerStatus, Readiness},
     token_bucket::TokenBucket,
 };
 
-/// Of each pair one side dials at once. The other side waits this long for each known node, within these bounds.
+/// At a first contact, one side dials at once. The other side waits this long for each known node, within these bounds.
 const DIAL_DELAY_PER_NODE: Duration = Duration::from_millis(50);
-const DIAL_DELAY: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
+const SHORTEST_DIAL_DELAY: Duration = Duration::from_millis(500);
+const LONGEST_DIAL_DELAY: Duration = Duration::from_secs(5);
+
+/// We dial a peer that returns this long before we answer it, which would make it dial too.
+const HEAD_START: Duration = Duration::from_millis(50);
 
 /// A peer silent for this many heartbeat intervals may have restarted.
 const SILENT_GAPS: u32 = 4;
@@ -24,7 +33,7 @@ const SILENT_GAPS: u32 = 4;
 /// A peer heard in this time isn't forgotten. Otherwise a flood of forged names could make us forget who signs.
 const REMEMBERED: Duration = Duration::from_secs(120);
 
-/// Peers heard in this time count for [`Readiness`]: a node may be switched off for a night.
+/// Peers are kept for this long, and count for [`Readiness`]: a node may be switched off for a night.
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// The outcome of a connection attempt, or the end of a connection.
@@ -34,6 +43,8 @@ pub enum Report {
     Connected,
     Unreachable,
     Down,
+    /// Like `Down`, because the ticks of the connection timed out.
+    TimedOut,
 }
 
 #[derive(Debug)]
@@ -60,6 +71,8 @@ pub(crate) struct Heard<'a> {
     pub(crate) by: Option<&'a NodeName>,
     pub(crate) may_connect: bool,
     pub(crate) longest_gap: Duration,
+    /// It is the first one that we hear of an incarnation.
+    pub(crate) has_restarted: bool,
     /// `None` if the heartbeat may be a recording.
     pub(crate) is_leaving: Option<bool>,
     pub(crate) form: HeartbeatForm,
@@ -89,8 +102,27 @@ impl Peers {
         self.alive
     }
 
-    pub(crate) fn count_alive(&mut self, since: Time) {
-        self.alive = self.table.values().filter(|peer| peer.heard_at >= since).count();
+    /// Ends what only heartbeats keep true, for the peers that have fallen silent. Counts the peers again.
+    pub(crate) fn expire(&mut self, now: Time, longest_gap: Duration, events: &mut Vec<Event>) {
+        let silence = recent(longest_gap);
+        (self.alive, self.connected) = (0, 0);
+        self.table.retain(|node, peer| {
+            let ago = now - peer.heard_at;
+            if ago > silence {
+                peer.failures = Failures::default();
+                // With the user's own functions, no report may ever come.
+                if peer.is_up() && self.refresh_interval.is_some() {
+                    self.dials.cancel(peer.state.turn(), node);
+                    events.extend(peer.disconnect(now, node, DisconnectReason::Silent));
+                }
+            }
+            if !peer.is_up() {
+                peer.goodbye_at.take_if(|at| now - *at > silence);
+            }
+            self.alive += usize::from(ago <= 2 * longest_gap);
+            self.connected += usize::from(peer.is_up());
+            ago <= DAY || !peer.is_idle()
+        });
     }
 
     /// Returns the name without allocating, and which of its heartbeats came.
@@ -122,60 +154,86 @@ impl Peers {
 
     /// Whether this peer is connected and should be heard.
     pub(crate) fn is_expected(&self, node: &NodeName) -> bool {
-        self.table.get(node).is_some_and(|peer| peer.connected_since.is_some() && !peer.is_leaving)
+        self.table.get(node).is_some_and(|peer| peer.is_up() && !peer.is_leaving())
     }
 
-    /// Takes note of an accepted heartbeat. Returns whether its node should hear from us soon.
-    pub(crate) fn hear(&mut self, now: Time, heard: Heard<'_>) -> Result<bool, Refusal> {
+    pub(crate) fn is_up(&self, node: &NodeName) -> bool {
+        self.table.get(node).is_some_and(Peer::is_up)
+    }
+
+    /// Takes note of an accepted heartbeat. Returns when its node should hear from us, if early.
+    pub(crate) fn hear(
+        &mut self,
+        now: Time,
+        heard: Heard<'_>,
+        events: &mut Vec<Event>,
+    ) -> Result<Option<Time>, Refusal> {
         if heard.is_new
-            && let Err(refusal) = self.insert(now, heard)
+            && let Err(refusal) = self.insert(now, heard, events)
         {
             // If we don't connect, a name too many costs nothing.
-            return if heard.may_connect { Err(refusal) } else { Ok(false) };
+            return if heard.may_connect { Err(refusal) } else { Ok(None) };
         }
-        let Some(peer) = self.table.get_mut(heard.node) else { return Ok(false) };
+        let Some(peer) = self.table.get_mut(heard.node) else { return Ok(None) };
         let was_silent = peer.heard_at + heard.longest_gap * SILENT_GAPS <= now;
         (peer.heard_at, peer.form, peer.secret_index) = (now, heard.form, heard.secret_index);
-        peer.is_leaving = heard.is_leaving.unwrap_or(peer.is_leaving);
-        if peer.is_leaving {
-            if let Some(at) = peer.dial_at.take() {
-                self.dials.cancel(at, heard.node);
+        if let Some(is_leaving) = heard.is_leaving {
+            peer.goodbye_at = is_leaving.then_some(now);
+        }
+        if heard.has_restarted || peer.is_leaving() {
+            peer.failures = Failures::default();
+            if let State::Queued { at, .. } = peer.state {
+                self.dials.cancel(Some(at), heard.node);
+                peer.state = State::Idle { is_lost: false };
             }
-            return Ok(false);
         }
-        if !heard.may_connect {
-            return Ok(false);
+        if peer.is_leaving() || !heard.may_connect {
+            return Ok(None);
         }
-        let is_connected = peer.connected_since.is_some();
-        let wants = !is_connected || peer.refresh_at <= now;
-        if wants && peer.dial_at.is_none() && !peer.is_dialing {
-            let is_retry = !is_connected && peer.retry.failures(now) > 0;
-            let yields = !is_retry
-                && self.refresh_interval.is_none()
-                && heard.by.is_some_and(|by| !dials_first(by, heard.node));
-            peer.yields_since = yields.then_some(now);
-            let at = if yields { now + DIAL_DELAY.0 } else { peer.retry.next().max(now) };
-            peer.dial_at = Some(at);
-            self.dials.add(at, heard.node.clone(), heard.source, is_retry);
-        }
-        let is_newcomer = heard.is_new || was_silent || std::mem::take(&mut peer.is_gone);
+        let is_newcomer = heard.is_new || was_silent || peer.is_missed();
         self.alive += usize::from(is_newcomer);
-        Ok(is_newcomer)
+        match peer.state {
+            State::Idle { .. } => {
+                let yields = heard.is_new
+                    && self.refresh_interval.is_none()
+                    && heard.by.is_some_and(|by| !dials_first(by, heard.node));
+                let at = if yields {
+                    now + SHORTEST_DIAL_DELAY
+                } else {
+                    peer.failures.retry_at.max(now)
+                };
+                peer.state = State::Queued { at, yields_since: yields.then_some(now) };
+                self.dials.add(at, heard.node.clone(), heard.source, peer.failures.count() > 0);
+            }
+            State::Up { recheck_at: Some(at), .. } if at <= now => {
+                self.dials.add(at, heard.node.clone(), heard.source, false);
+            }
+            _ => {}
+        }
+        if peer.wants_probe(now) && self.probes.take(now) {
+            peer.probed(now);
+            events.push(Event::ProbeDue { node: heard.node.clone(), heard_from: heard.source });
+        }
+        let answer_at = if heard.is_new || peer.is_up() { now } else { now + HEAD_START };
+        Ok((is_newcomer || heard.has_restarted).then_some(answer_at))
     }
 
     /// Returns the next peer to connect to now. Each must be [reported](Self::report) on.
     pub(crate) fn next_announcement(&mut self, now: Time) -> Option<NodeName> {
         let delay = DIAL_DELAY_PER_NODE.saturating_mul(self.alive.try_into().unwrap_or(u32::MAX));
-        let delay = delay.clamp(DIAL_DELAY.0, DIAL_DELAY.1);
+        let delay = delay.clamp(SHORTEST_DIAL_DELAY, LONGEST_DIAL_DELAY);
         while let Some((node, host)) = self.dials.next(now) {
             let Some(peer) = self.table.get_mut(&node) else { continue };
-            // More nodes were heard since it began to wait.
-            if let Some(at) = peer.yields_since.map(|since| since + delay).filter(|at| *at > now) {
-                peer.dial_at = Some(at);
-                self.dials.add(at, node, host, false);
-                continue;
+            match &mut peer.state {
+                // More nodes were heard since it began to wait.
+                State::Queued { at, yields_since: Some(since) } if *since + delay > now => {
+                    *at = *since + delay;
+                    self.dials.add(*at, node, host, false);
+                    continue;
+                }
+                State::Up { recheck_at, .. } => *recheck_at = None,
+                state => *state = State::Dialling,
             }
-            (peer.dial_at, peer.is_dialing) = (None, true);
             self.dials.began(now, node.clone(), host);
             return Some(node);
         }
@@ -186,36 +244,30 @@ impl Peers {
         self.dials.deadline()
     }
 
+    /// Takes note of a connection that began, failed or ended. Returns whether a stable one was lost.
     pub(crate) fn report(
         &mut self,
         now: Time,
         node: &NodeName,
         report: Report,
         events: &mut Vec<Event>,
-    ) {
-        let Some(peer) = self.table.get_mut(node) else { return };
-        if report == Report::Down && peer.is_idle() {
-            return;
+    ) -> bool {
+        self.dials.ended(node);
+        let Some(peer) = self.table.get_mut(node) else { return false };
+        if peer.is_idle() && matches!(report, Report::Down | Report::TimedOut) {
+            return false;
         }
-        if std::mem::take(&mut peer.is_dialing) {
-            self.dials.ended(node);
-        }
-        if let Some(at) = peer.dial_at.take() {
-            self.dials.cancel(at, node);
-        }
-        self.connected -= usize::from(peer.connected_since.is_some());
-        events.extend(peer.report(now, node, report));
-        if report == Report::Connected {
+        self.dials.cancel(peer.state.turn(), node);
+        self.connected -= usize::from(peer.is_up());
+        let recheck_at = self.refresh_interval.map(|interval| now + interval);
+        events.extend(peer.report(now, node, report, recheck_at));
+        if peer.is_up() {
             self.connected += 1;
-            peer.refresh_at = now + self.refresh_interval.unwrap_or(Duration::MAX);
             if let Some(source) = peer.named_by.take() {
                 self.new_names.give_back(source);
             }
         }
-        if peer.wants_probe(now) && self.probes.take(now) {
-            peer.probed(now);
-            events.push(Event::ProbeDue(node.clone()));
-        }
+        peer.is_missed() && !peer.is_leaving()
     }
 
     /// Notes how the last heartbeat came.
@@ -229,7 +281,7 @@ impl Peers {
     pub(crate) fn count_states(&self, now: Time) -> Vec<(&'static str, usize)> {
         let mut counts: Vec<_> = PeerState::NAMES.iter().map(|name| (*name, 0)).collect();
         for peer in self.table.values() {
-            let name = peer.state(now).name();
+            let name = peer.public_state(now).name();
             counts.iter_mut().filter(|(other, _)| *other == name).for_each(|(_, n)| *n += 1);
         }
         counts
@@ -245,24 +297,43 @@ impl Peers {
     }
 
     /// Inserts a new name. If the table is full, it replaces the peer that was silent longest.
-    fn insert(&mut self, now: Time, heard: Heard<'_>) -> Result<(), Refusal> {
+    fn insert(
+        &mut self,
+        now: Time,
+        heard: Heard<'_>,
+        events: &mut Vec<Event>,
+    ) -> Result<(), Refusal> {
         if !self.new_names.take(now, heard.source) {
             return Err(Refusal::OverLimit);
         }
         if self.table.len() >= self.capacity {
-            let forgettable = self
-                .table
-                .iter()
-                .filter(|(_, peer)| peer.is_idle() && peer.heard_at + REMEMBERED <= now);
-            let oldest = forgettable.min_by_key(|(_, peer)| peer.heard_at);
-            let oldest = oldest.map(|(node, _)| node.clone()).ok_or(Refusal::OverLimit)?;
-            if let Some(at) = self.table.remove(&oldest).and_then(|peer| peer.dial_at) {
-                self.dials.cancel(at, &oldest);
+            let oldest = self.longest_silent(now).or_else(|| {
+                self.expire(now, heard.longest_gap, events);
+                self.longest_silent(now)
+            });
+            match oldest {
+                Some(oldest) => drop(self.table.remove(&oldest)),
+                None if self.table.len() < self.capacity => {}
+                None => return Err(Refusal::OverLimit),
             }
         }
         self.table.insert(heard.node.clone(), Peer::new(now, heard.source));
         Ok(())
     }
+
+    fn longest_silent(&self, now: Time) -> Option<NodeName> {
+        let idle = self.table.iter().filter(|(_, peer)| peer.is_idle());
+        let (node, peer) = idle.min_by_key(|(_, peer)| peer.heard_at)?;
+        (peer.heard_at + REMEMBERED <= now).then(|| node.clone())
+    }
+}
+
+/// For how long something that was heard describes the present.
+///
+/// Six gaps hold twelve heartbeats on average: a link that loses 30 % drops them all once in a million times. A peer may
+/// send less often than we do, so it is at least six gaps of the stock strategy.
+pub(crate) fn recent(longest_gap: Duration) -> Duration {
+    (6 * longest_gap).max(Duration::from_secs(30))
 }
 
 /// Decides which of two nodes dials first, so that each node does for about half of its peers.

@@ -203,9 +203,11 @@ fn a_peer_that_cannot_be_connected_to_for_long_is_tried_every_half_minute() {
     for answer in [Answer::Breaks, Answer::Silence(millis(1))] {
         let mut crowd = Crowd::new(Config::default(), 1);
         crowd.join(1, answer, false);
+        crowd.pass(secs(3000));
+        crowd.peers[0].attempts = 0;
         crowd.pass(secs(600));
         let attempts = crowd.peers[0].attempts;
-        assert!((18..=30).contains(&attempts), "{answer:?}: {attempts} attempts in ten minutes");
+        assert!((18..=21).contains(&attempts), "{answer:?}: {attempts} attempts in ten minutes");
     }
 }
 

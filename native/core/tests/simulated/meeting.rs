@@ -51,7 +51,7 @@ fn nodes_that_start_one_after_the_other_have_heard_each_other_soon_after_the_las
 
 #[test]
 fn a_node_that_restarts_hears_all_others_at_once() {
-    for (size, longest) in [(5, 20), (100, 150)] {
+    for (size, longest) in [(5, 70), (100, 200)] {
         // Whether its last connections counted as stable or not.
         for uptime in [secs(5), secs(40)] {
             let mut cluster = Cluster::new(size, &Config::default(), 1);

@@ -114,7 +114,7 @@ fn a_peer_goes_through_its_states() {
     let PeerState::BackingOff { remaining, failures: 1 } = state(&host, secs(4)) else {
         panic!("{:?}", state(&host, secs(4)))
     };
-    assert!((750..=1000).contains(&remaining.as_millis()), "{remaining:?}");
+    assert_eq!(remaining.as_millis(), 50);
     assert!(peer(&host, secs(4)).is_unreachable);
     host.node.report(secs(5), &name("peer@host"), Report::Connected);
     assert_eq!(state(&host, secs(5)), PeerState::Connected);

@@ -55,10 +55,12 @@ pub(crate) enum Disturbance {
     Start,
     /// Two halves hear each other again after a minute.
     Heal,
+    /// All nodes lose a connection at the same moment, as when a node crashes.
+    Crash,
 }
 
 impl Disturbance {
-    pub(crate) const ALL: [Self; 3] = [Self::Newcomer, Self::Start, Self::Heal];
+    pub(crate) const ALL: [Self; 4] = [Self::Newcomer, Self::Start, Self::Heal, Self::Crash];
 }
 
 impl Storm {
@@ -97,6 +99,10 @@ impl Storm {
                 storm.start(size - 1);
             }
             Disturbance::Start => storm.start_all(size, Duration::from_secs(1)),
+            Disturbance::Crash => {
+                storm.settle(size);
+                storm.burst_all();
+            }
             Disturbance::Heal => {
                 storm.settle(size);
                 storm.split(size / 2);
@@ -143,6 +149,15 @@ impl Storm {
             let lost = others(n).len();
             (node.known_to, node.knows) = (node.known_to - lost, node.knows - lost);
             node.connect(self.now);
+        }
+        self.burst_all();
+    }
+
+    /// Every node has lost a stable connection.
+    fn burst_all(&mut self) {
+        for n in 0..self.nodes.len() {
+            self.nodes[n].pace.burst(self.now, &mut self.rng);
+            self.schedule(n);
         }
     }
 

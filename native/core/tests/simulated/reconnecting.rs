@@ -1,0 +1,131 @@
+//! A cluster is whole again soon after a connection is lost, and a peer's state doesn't outlast the peer.
+
+use std::time::Duration;
+
+use native_gossip_core::{Config, Event, Report, status::PeerState};
+
+use crate::simulation::{Cluster, millis, required, secs, settle, settled, signing};
+
+fn cut(cluster: &mut Cluster, report: Report) {
+    cluster.connected.clear();
+    cluster.report(0, 1, report);
+    cluster.report(1, 0, report);
+}
+
+/// Two nodes that have heard each other for this long without being able to connect.
+fn blocked(time: Duration, seed: u64) -> Cluster {
+    let mut cluster = Cluster::new(2, &signing(), seed);
+    cluster.no_tcp = true;
+    cluster.pass(time);
+    cluster
+}
+
+#[test]
+fn a_broken_connection_is_made_again_at_once() {
+    for seed in 0..10 {
+        let mut cluster = settled(2, seed);
+        cut(&mut cluster, Report::Down);
+        cluster.wait_for("they are connected", millis(5), Cluster::is_full_mesh);
+    }
+}
+
+#[test]
+fn a_connection_that_keeps_breaking_causes_no_more_heartbeats_and_few_lines() {
+    let mut cluster = settled(2, 1);
+    let (began, before) = (cluster.now, cluster.sent());
+    while cluster.now < began + secs(300) {
+        cut(&mut cluster, Report::Down);
+        cluster.wait_for("they are connected", secs(10), Cluster::is_full_mesh);
+    }
+    let sent = cluster.sent() - before;
+    assert!(sent < 280, "{sent} heartbeats, of which 240 were scheduled");
+    assert!(cluster.losses(0).len() <= 10, "{:?}", cluster.losses(0));
+}
+
+#[test]
+fn nodes_connect_at_their_next_heartbeat_after_a_minute_behind_a_firewall() {
+    for seed in 0..20 {
+        let mut cluster = blocked(secs(70), seed);
+        cluster.no_tcp = false;
+        cluster.wait_for("they are connected", secs(5), Cluster::is_full_mesh);
+    }
+}
+
+#[test]
+fn a_peer_that_restarts_or_returns_is_dialled_without_a_pause() {
+    let restart = |cluster: &mut Cluster| cluster.start(1, &signing());
+    let stay_away = |cluster: &mut Cluster| {
+        cluster.split(|host| host);
+        cluster.pass(secs(40));
+        cluster.split(|_| 0);
+    };
+    for interrupt in [restart, stay_away] {
+        let mut cluster = blocked(secs(3600), 1);
+        interrupt(&mut cluster);
+        let attempts = |cluster: &Cluster| cluster.beams[0].node.counters().announced;
+        let before = attempts(&cluster);
+        cluster.wait_for("three attempts", secs(15), |cluster| attempts(cluster) >= before + 3);
+    }
+}
+
+#[test]
+fn a_node_that_reboots_before_the_others_notice_gets_an_answer() {
+    for seed in 0..10 {
+        let mut cluster = settle(Cluster::new(2, &signing(), seed), seed);
+        cluster.start(1, &signing());
+        cluster.wait_for("n1 hears n0", millis(5), |cluster| cluster.has_heard(1, 0));
+    }
+}
+
+#[test]
+fn each_lost_connection_is_reported_with_its_reason() {
+    for config in [Config::default(), signing()] {
+        let mut cluster = settle(Cluster::new(2, &config, 1), 1);
+        for report in [Report::Down, Report::TimedOut] {
+            cut(&mut cluster, report);
+            cluster.pass(secs(1));
+        }
+        cluster.leave(1);
+        assert_eq!(cluster.losses(0), ["connection_closed", "net_tick_timeout", "left"]);
+        let is_connect = |event: &&(usize, Event)| matches!(event, (0, Event::PeerConnected(_)));
+        assert_eq!(cluster.events.iter().filter(is_connect).count(), 2);
+    }
+}
+
+#[test]
+fn a_dead_peer_whose_end_is_never_reported_makes_room_for_a_new_one() {
+    let config = Config { refresh_interval: Some(secs(5)), max_peers: 1, ..Config::default() };
+    let mut cluster = Cluster::new(3, &config, 1);
+    cluster.stop(2);
+    cluster.pass(secs(10));
+    cluster.connected.clear();
+    cluster.stop(1);
+    cluster.pass(secs(130));
+    assert_eq!((cluster.peer(0).state, cluster.losses(0)), (PeerState::Down, vec!["silent"]));
+    cluster.start(2, &config);
+    cluster.wait_for("n0 hears n2", secs(1), |cluster| cluster.has_heard(0, 2));
+}
+
+#[test]
+fn a_node_that_left_and_restarts_with_a_wrong_clock_does_not_stay_left() {
+    for config in [signing(), required()] {
+        let mut cluster = Cluster::new(2, &config, 1);
+        cluster.no_multicast = true;
+        cluster.set_seeds(1, &[0]);
+        cluster.pass(secs(60));
+        cluster.leave(1);
+        assert_eq!(cluster.peer(0).state, PeerState::Left);
+        cluster.skew.insert(1, -90_000);
+        cluster.start(1, &config);
+        cluster.set_seeds(1, &[0]);
+        cluster.wait_for("it is back", secs(40), |c| c.peer(0).state != PeerState::Left);
+    }
+}
+
+#[test]
+fn a_peer_is_forgotten_after_a_day_of_silence() {
+    let mut cluster = settled(2, 1);
+    cluster.stop(1);
+    let is_forgotten = |c: &Cluster| c.beams[0].node.peers(c.moment(0)).is_empty();
+    assert!(cluster.wait_for("it is forgotten", secs(86_410), is_forgotten) > secs(86_390));
+}
