@@ -34,8 +34,8 @@ defmodule NativeGossip.MixProject do
     ]
   end
 
-  # The benchmarks compare the strategy with the tests' reference peer.
-  defp elixirc_paths(:dev), do: ["lib", "dev", "test/support/reference_peer.ex"]
+  # The benchmarks use the tests' reference peer and networks.
+  defp elixirc_paths(:dev), do: ["lib", "dev", "test/support"]
   defp elixirc_paths(:test), do: ["lib", "dev/support", "dev/bench", "test/support"]
   defp elixirc_paths(_), do: ["lib"]
 

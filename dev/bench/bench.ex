@@ -9,19 +9,12 @@ defmodule NativeGossip.Bench do
   alias NativeGossip.Bench.{Plots, Table}
 
   @benchmarks [
+    Bench.Recovery,
+    Bench.Formation,
     Bench.Heartbeats,
     Bench.Peers,
-    Bench.Loss,
-    Bench.Refused,
-    Bench.Formation,
-    Bench.Newcomer,
-    Bench.Flood,
-    Bench.Snapshots,
-    Bench.Beam,
     Bench.Idle,
-    Bench.Latency,
-    Bench.Interfaces,
-    Bench.Start,
+    Bench.Flood,
     Bench.Discovery
   ]
 
@@ -142,7 +135,7 @@ defmodule NativeGossip.Bench do
     """
     bin/bench [--write] [NAME [NUMBER...]]
 
-    Measures on the loopback, and prints tables: one benchmark, or all of them.
+    Measures on this machine, and prints tables: one benchmark, or all of them.
     With --write also to docs/performance/, of which `bin/bench plots` makes pictures.
 
     #{Enum.map_join(all(), "\n", &usage(&1.about()))}

@@ -1,8 +1,6 @@
 defmodule NativeGossip.Bench.Crowd do
   @moduledoc """
   Many nodes on this machine, each a BEAM of its own with all code loaded and one scheduler.
-
-  `-connect_all false`: nobody is connected because a third node knows both.
   """
   alias NativeGossip.Bench.Member
   alias NativeGossip.Dev.{Beam, Epmd, OsProcess}
@@ -11,7 +9,7 @@ defmodule NativeGossip.Bench.Crowd do
   @group "233.252.1.35"
 
   # Small: there may be many, and they share the cores of this machine.
-  @arguments ~w(-connect_all false +S 1:1 +SDcpu 1:1 +SDio 2 +A 1 -kernel inet_dist_use_interface {127,0,0,1})
+  @arguments ~w(+S 1:1 +SDcpu 1:1 +SDio 2 +A 1 -kernel inet_dist_use_interface {127,0,0,1})
 
   # What a BEAM may grow to, with room for the connections to all others.
   @beam_bytes 120_000_000
@@ -26,13 +24,19 @@ defmodule NativeGossip.Bench.Crowd do
   @doc "Starts one for each number."
   @spec boot(Enumerable.t(), Epmd.t()) :: [Beam.t()]
   def boot(numbers, epmd) do
-    there = Enum.filter(@applications, &(:code.lib_dir(&1) != {:error, :bad_name}))
+    for number <- numbers,
+        do:
+          load(
+            Beam.start_link(name: "n#{number}@#{@host}", epmd_port: epmd.port, args: @arguments)
+          )
+  end
 
-    for number <- numbers do
-      beam = Beam.start_link(name: "n#{number}@#{@host}", epmd_port: epmd.port, args: @arguments)
-      :ok = Beam.call(beam, Member, :load, [there])
-      beam
-    end
+  @doc "Loads all code, as a release does before it starts."
+  @spec load(Beam.t()) :: Beam.t()
+  def load(beam) do
+    there = Enum.filter(@applications, &(:code.lib_dir(&1) != {:error, :bad_name}))
+    :ok = Beam.call(beam, Member, :load, [there])
+    beam
   end
 
   @doc "The way to find each other by a strategy, as `t:NativeGossip.Bench.Member.way/0` of a node among all names."

@@ -16,7 +16,7 @@ defmodule NativeGossip.Bench.Flood do
   @group "233.252.1.34"
   @port 45_994
   @secret "bench"
-  @arguments ~w(-connect_all false -kernel inet_dist_use_interface {127,0,0,1})
+  @arguments ~w(-kernel inet_dist_use_interface {127,0,0,1})
 
   # Where one thread can send as many.
   @per_second 300_000

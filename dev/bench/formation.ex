@@ -4,8 +4,8 @@ defmodule NativeGossip.Bench.Formation do
 
   Each node is a BEAM of its own on this machine, with all code loaded and one scheduler. All begin at one
   moment; the nodes themselves note when they find each other, and nothing is polled meanwhile. The last
-  of these notes is the time of the full mesh. `-connect_all false`: nobody is connected because a third
-  node knows both.
+  of these notes is the time of the full mesh. They have Erlang's default settings, and are started
+  afresh for each run, because `global` remembers the last one.
 
   The ways to find each other take turns, so that what else the machine does falls on all of them.
   """
@@ -67,25 +67,16 @@ defmodule NativeGossip.Bench.Formation do
         do: [{:stock, "stock strategy", Crowd.strategy(Cluster.Strategy.Gossip, port)}],
         else: []
       ) ++
-      [
-        {:in_turn, "list, in turn", fn self, names -> {:in_turn, List.delete(names, self)} end},
-        {:at_once, "list, at once", fn self, names -> {:at_once, List.delete(names, self)} end},
-        {:one_side, "list, one side at once",
-         fn self, names -> {:at_once, Enum.filter(names, &(&1 > self))} end}
-      ]
+      [{:at_once, "list, at once", fn self, names -> {:at_once, List.delete(names, self)} end}]
   end
 
   defp measure(count, ways, epmd) do
     if Crowd.room?(count) do
-      beams = Crowd.boot(1..count, epmd)
-
       times =
         for run <- 1..@runs, {key, title, way} <- ways do
           Bench.progress("#{count} nodes, run #{run}, #{title}")
-          {key, form(beams, way)}
+          {key, form(Crowd.boot(1..count, epmd), way)}
         end
-
-      Enum.each(beams, &Beam.stop/1)
 
       times
       |> Enum.group_by(&elem(&1, 0), &elem(&1, 1))
@@ -111,10 +102,9 @@ defmodule NativeGossip.Bench.Formation do
     _ = all(beams, Member, :begin, &[way.(&1.name, names), at])
     _ = all(beams, Encounters, :fetch, [length(beams) - 2])
     %{} = Mesh.await(beams, within: @within_ms)
-    found = beams |> all(Member, :finish, &[way.(&1.name, names)]) |> Enum.concat()
-    _ = all(beams, Member, :leave, [])
-    %{} = Mesh.await_none(beams)
-    Enum.max(for {_, at} <- found, do: at) - at
+    whole_at = beams |> all(Encounters, :changed_at, []) |> Enum.max()
+    beams |> Enum.map(&Task.async(Beam, :stop, [&1])) |> Task.await_many(:infinity)
+    whole_at - at
   end
 
   defp all(beams, module, function, arguments),

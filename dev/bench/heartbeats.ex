@@ -3,7 +3,7 @@ defmodule NativeGossip.Bench.Heartbeats do
   What `bin/bench heartbeats` measures: the CPU time that a heartbeat of a connected peer costs the whole
   VM that receives it, sealed, and sealed and signed.
 
-  Beside it stand programs that do nothing but receive, packet by packet. All of them take turns within a round, so
+  Beside it stands a program that does nothing but receive, packet by packet. All of them take turns within a round, so
   that what else the machine does falls on all. What a VM does without heartbeats is taken off.
   """
   @behaviour NativeGossip.Bench
@@ -31,8 +31,7 @@ defmodule NativeGossip.Bench.Heartbeats do
 
   # What a column measures: who listens, and to what.
   defp columns do
-    [recvfrom: {:recvfrom, :signed}, poll: {:poll, :signed}] ++
-      [sealed: {:ours, :sealed}, signed: {:ours, :signed}, reference: {:reference, :sealed}] ++
+    [recvfrom: {:recvfrom, :signed}, sealed: {:ours, :sealed}, signed: {:ours, :signed}] ++
       if(Bench.stock?(), do: [stock: {:stock, :sealed}], else: [])
   end
 
@@ -65,14 +64,12 @@ defmodule NativeGossip.Bench.Heartbeats do
     Map.merge(runs, %{
       rate: "#{per_second}/s, #{at_once} at once",
       signed_recvfrom: Table.ratio(runs.signed, runs.recvfrom),
-      signed_poll: Table.ratio(runs.signed, runs.poll),
       signed_sealed: Table.ratio(runs.signed, runs.sealed),
-      reference_sealed: Table.ratio(runs.reference, runs.sealed),
       stock_sealed: runs[:stock] && Table.ratio(runs.stock, runs.sealed)
     })
   end
 
-  defp rate(kind, per_second) when kind in [:reference, :stock], do: min(per_second, @elixir_rate)
+  defp rate(:stock, per_second), do: min(per_second, @elixir_rate)
   defp rate(_kind, per_second), do: per_second
 
   defp table(rows, peers, seconds) do
@@ -81,20 +78,15 @@ defmodule NativeGossip.Bench.Heartbeats do
       title:
         "CPU of the whole VM for a heartbeat of one of #{peers} peers, µs: median of #{@rounds} rounds of " <>
           "#{seconds} s (all rounds)",
-      note:
-        "At most #{@elixir_rate} a second to the peer in Elixir, which checks no signature, and to the stock strategy.",
+      note: "At most #{@elixir_rate} a second to the stock strategy.",
       columns: [
         rate: "rate",
         recvfrom: "bare recvfrom",
-        poll: "bare poll + recvfrom",
         sealed: "sealed",
         signed: "signed",
-        reference: "a peer in Elixir, sealed",
         stock: "stock, sealed",
         signed_recvfrom: "signed / recvfrom",
-        signed_poll: "signed / poll + recvfrom",
         signed_sealed: "signed / sealed",
-        reference_sealed: "Elixir / sealed",
         stock_sealed: "stock / sealed"
       ],
       rows: rows

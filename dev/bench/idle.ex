@@ -14,7 +14,7 @@ defmodule NativeGossip.Bench.Idle do
 
   @rounds 3
   @host "127.0.0.1"
-  @arguments ~w(-connect_all false -kernel inet_dist_use_interface {127,0,0,1})
+  @arguments ~w(-kernel inet_dist_use_interface {127,0,0,1})
 
   # The first heartbeats are more than a settled cluster sends, and code is loaded with them.
   @settle_ms 15_000

@@ -3,20 +3,17 @@ defmodule NativeGossip.Bench.Listener do
   Who is compared by what it costs to hear a heartbeat: an operating system process of its own that listens on a
   port of the loopback.
 
-    * `:recvfrom` and `:poll`: a program that only receives, packet by packet;
+    * `:recvfrom`: a program that only receives, packet by packet;
     * `:ours`: a BEAM with this strategy, which is connected to all peers;
-    * `:stock`: one with the stock strategy, to whose `list_nodes` all peers are connected;
-    * `:reference`: one with `NativeGossip.Test.ReferencePeer`: a socket of `gen_udp` in active mode, and a process
-      that opens each packet and reads the name in it.
+    * `:stock`: one with the stock strategy, to whose `list_nodes` all peers are connected.
   """
   alias NativeGossip.Bench.{Sender, Settled}
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside, OsProcess}
-  alias NativeGossip.Test.ReferencePeer
 
   @enforce_keys [:kind, :os_pid, :port, :peers, :turns]
   defstruct @enforce_keys ++ [:beam, :program]
 
-  @type kind :: :recvfrom | :poll | :ours | :reference | :stock
+  @type kind :: :recvfrom | :ours | :stock
   @type t :: %__MODULE__{}
 
   @host "127.0.0.1"
@@ -32,10 +29,9 @@ defmodule NativeGossip.Bench.Listener do
   @spec start(kind, peers :: pos_integer, keyword) :: t
   def start(kind, peers, options \\ [])
 
-  def start(kind, peers, _options) when kind in [:recvfrom, :poll] do
+  def start(:recvfrom = kind, peers, _options) do
     port = FreePort.udp()
-    mode = if kind == :poll, do: "poll", else: "receive"
-    program = OsProcess.open(Sender.program(), [mode, "#{@host}:#{port}"], [])
+    program = OsProcess.open(Sender.program(), ["receive", "#{@host}:#{port}"], [])
     {:os_pid, os_pid} = Port.info(program, :os_pid)
 
     receive do
@@ -52,9 +48,8 @@ defmodule NativeGossip.Bench.Listener do
     listener
   end
 
-  def start(kind, peers, _options) when kind in [:stock, :reference] do
-    {beam, port} = Settled.boot(if(kind == :stock, do: :stock, else: :none), peers)
-    if kind == :reference, do: :ok = Beam.call(beam, __MODULE__, :refer, [port])
+  def start(:stock = kind, peers, _options) do
+    {beam, port} = Settled.boot(kind, peers)
     listener = %__MODULE__{new(kind, beam.os_pid, port, peers) | beam: beam}
     _ = send_heartbeats(listener, :sealed, [200, 1, 2])
     listener
@@ -62,22 +57,6 @@ defmodule NativeGossip.Bench.Listener do
 
   defp new(kind, os_pid, port, peers) do
     %__MODULE__{kind: kind, os_pid: os_pid, port: port, peers: peers, turns: :counters.new(1, [])}
-  end
-
-  # Inside the VM.
-  @doc false
-  def refer(port) do
-    owner = spawn(__MODULE__, :ignore, [])
-    options = [port: port, owner: owner, secret: Sender.secret(), group: Settled.group()]
-    {:ok, _} = GenServer.start(ReferencePeer, options)
-    :ok
-  end
-
-  @doc false
-  def ignore do
-    receive do
-      {:heard, _name} -> ignore()
-    end
   end
 
   @doc "Ends it."

@@ -60,21 +60,8 @@ defmodule NativeGossip.Bench.Settled do
   defp strategy(:stock), do: Module.concat([Cluster, Strategy, Gossip])
 
   @doc """
-  Starts one that has heard `peers` and is connected to them; the port is where it hears them. `config` has further
-  options of this strategy.
+  Starts one, and returns the port where it will hear its `peers`. `config` has further options of this strategy.
   """
-  @spec start(way, peers :: pos_integer, keyword) :: {Beam.t(), :inet.port_number()}
-  def start(way, peers, config \\ []) do
-    {beam, port} = boot(way, peers, config)
-
-    if way == :ours do
-      introduce(beam, peers, &Sender.run(:signed, port, [peers | &1]))
-    end
-
-    {beam, port}
-  end
-
-  @doc "As `start/3`, but nobody has spoken yet."
   @spec boot(way, peers :: pos_integer, keyword) :: {Beam.t(), :inet.port_number()}
   def boot(way, peers, config \\ []) do
     port = FreePort.udp()

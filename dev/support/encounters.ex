@@ -28,6 +28,11 @@ defmodule NativeGossip.Dev.Encounters do
     notes
   end
 
+  @doc "When this node last found or lost another one; 0 if it never did."
+  @spec changed_at :: integer
+  def changed_at,
+    do: Enum.max([0 | for({_, _, at} <- GenServer.call(__MODULE__, :notes), do: at)])
+
   @spec now :: integer
   def now, do: System.os_time(:millisecond)
 

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! cargo run -q --release -p native_gossip_net --example heartbeats -- FORM ADDRESS:PORT NODES PER_SECOND BURST SECONDS SECRET [TURNS]
-//! cargo run -q --release -p native_gossip_net --example heartbeats -- receive|poll ADDRESS:PORT
+//! cargo run -q --release -p native_gossip_net --example heartbeats -- receive ADDRESS:PORT
 //! ```
 //!
 //! FORM is `sealed`, or `signed` for sealed and signed. What a node refuses is `noise` (99 random bytes),
@@ -13,7 +13,7 @@
 //! ends before with its standard input.
 //!
 //! What receives does the least that takes packets one by one, until its standard input is closed: one `recvfrom`
-//! after the other, or with `poll` a `poll` before each. ADDRESS is of 127.0.0.0/8.
+//! after the other. ADDRESS is of 127.0.0.0/8.
 
 #![allow(clippy::disallowed_macros, clippy::indexing_slicing)]
 
@@ -34,7 +34,7 @@ use native_gossip_core::{
 use rand::{Rng, RngExt, rngs::StdRng};
 
 const USAGE: &str = "usage: heartbeats sealed|signed|noise|undecryptable|labelled ADDRESS:PORT NODES \
-     PER_SECOND BURST SECONDS SECRET [TURNS]\n       heartbeats receive|poll ADDRESS:PORT";
+     PER_SECOND BURST SECONDS SECRET [TURNS]\n       heartbeats receive ADDRESS:PORT";
 
 /// Another host than that of the receiver, as far as it can tell.
 const HOST: [u8; 4] = [127, 0, 0, 66];
@@ -46,8 +46,7 @@ fn main() -> ExitCode {
     let args: Vec<String> = env::args().skip(1).collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let done = match args[..] {
-        ["receive", at] => receive(at, false),
-        ["poll", at] => receive(at, true),
+        ["receive", at] => receive(at),
         [form, to, nodes, per_second, burst, seconds, secret] => {
             send(form, to, [nodes, per_second, burst, seconds], secret, None)
         }
@@ -73,15 +72,12 @@ fn loopback(address: &str) -> Result<SocketAddrV4, Box<dyn Error>> {
     }
 }
 
-fn receive(at: &str, polls: bool) -> Result<(), Box<dyn Error>> {
+fn receive(at: &str) -> Result<(), Box<dyn Error>> {
     let socket = UdpSocket::bind(loopback(at)?)?;
     end_with_standard_input();
     let mut datagram = [0; 2048];
     println!("ready");
     loop {
-        if polls {
-            wait(&socket)?;
-        }
         socket.recv_from(&mut datagram)?;
     }
 }
@@ -92,20 +88,6 @@ fn end_with_standard_input() {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
         process::exit(0);
     });
-}
-
-#[cfg(target_os = "linux")]
-fn wait(socket: &UdpSocket) -> Result<(), Box<dyn Error>> {
-    use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-    use std::os::fd::AsFd;
-
-    poll(&mut [PollFd::new(socket.as_fd(), PollFlags::POLLIN)], PollTimeout::NONE)?;
-    Ok(())
-}
-
-#[cfg(not(target_os = "linux"))]
-fn wait(_: &UdpSocket) -> Result<(), Box<dyn Error>> {
-    Err("polls on Linux alone".into())
 }
 
 fn send(
