@@ -58,6 +58,21 @@ defmodule NativeGossip.DifferentialTest do
     end
   end
 
+  test "further keys may have any value, and come in any order", context do
+    values =
+      [1, 1_000, -(2 ** 70), 2 ** 2_100, 1.5, "text", <<1::3>>, ~c"list", [], [:a | :b], :ö, :ő] ++
+        [self(), make_ref(), hd(Port.list()), &Enum.map/2, fn -> :closure end] ++
+        [Tuple.duplicate([], 256), %{node: :inner@host, more: [{%{}}]}, ~U[2026-01-01 00:00:00Z]]
+
+    heartbeats =
+      for value <- values, key <- [1, :zone, {"key"}], version <- 0..2 do
+        term = :erlang.term_to_binary(%{key => value, node: :a@host}, minor_version: version)
+        {"a@host", "heartbeat::" <> term}
+      end
+
+    assert_all_accepted(heartbeats, nil, context)
+  end
+
   test "under a name that is accepted a node can start, and under a refused one none", context do
     count = Amount.from_env("DIFFERENTIAL_NAMES", 100)
     names = Enum.uniq(for _ <- 1..(count * 20), do: Differential.any_name())
@@ -114,9 +129,13 @@ defmodule NativeGossip.DifferentialTest do
   defp differs?(packet, secret, {:node, name}) do
     case ReferencePeer.decode(packet, secret) do
       {:ok, node} -> Atom.to_string(node) != name
-      {:error, _} -> true
+      # Further keys are only skipped, so their values may be invalid, like a pid that no node has.
+      {:error, _} -> not further_keys?(ReferencePeer.unseal(packet, secret))
     end
   end
+
+  defp further_keys?(opened),
+    do: match?({:ok, <<"heartbeat::", 131, ?t, pairs::32, _::binary>>} when pairs > 1, opened)
 
   defp explain(packets, secret) do
     shown = for packet <- Enum.take(packets, 5), do: [Base.encode16(packet), ?\n]

@@ -63,6 +63,12 @@ defmodule NativeGossip.Native do
   def peers(_loop), do: :erlang.nif_error(:not_loaded)
 
   @doc """
+  Where a peer has lately proved to be; nil if it wasn't heard. Only the process that serves the loop may call it.
+  """
+  @spec dialable(t, name :: String.t()) :: [:inet.ip_address()] | nil
+  def dialable(_loop, _name), do: :erlang.nif_error(:not_loaded)
+
+  @doc """
   Reports the outcome of an announcement, once for each, or a connection that began or ended without one.
   """
   @spec report(t, node, outcome) :: :ok

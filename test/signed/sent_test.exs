@@ -18,7 +18,12 @@ defmodule NativeGossip.Signed.SentTest do
       began = now()
       start(port, options)
       heartbeats = for _ <- 1..5, do: received(options, unquote(form), unquote(signed?))
-      assert Enum.all?(heartbeats, &(&1.name == "ours@127.0.0.1" and &1.later == ""))
+
+      assert Enum.all?(
+               heartbeats,
+               &(&1.name == "ours@127.0.0.1" and lists_its_source?(&1))
+             )
+
       assert Enum.all?(heartbeats, &(&1.stamp in began..now()))
 
       if unquote(signed?) do
@@ -111,4 +116,7 @@ defmodule NativeGossip.Signed.SentTest do
       3_000 -> read |> Enum.reverse() |> Enum.drop_while(&(&1.flags == 1))
     end
   end
+
+  defp lists_its_source?(%{signed: false} = unsigned), do: unsigned.later == ""
+  defp lists_its_source?(signed), do: match?(<<4, 127, 0, 0, 1, _::binary>>, signed.later)
 end

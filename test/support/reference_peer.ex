@@ -43,10 +43,11 @@ defmodule NativeGossip.Test.ReferencePeer do
     with {:ok, plaintext} <- unseal(packet, secret), do: parse(plaintext)
   end
 
-  defp unseal(packet, nil), do: {:ok, packet}
+  @spec unseal(binary, secret) :: {:ok, binary} | {:error, :undecryptable}
+  def unseal(packet, nil), do: {:ok, packet}
 
-  defp unseal(<<iv::binary-size(16), ciphertext::binary>>, secret)
-       when ciphertext != "" and rem(byte_size(ciphertext), 16) == 0 do
+  def unseal(<<iv::binary-size(16), ciphertext::binary>>, secret)
+      when ciphertext != "" and rem(byte_size(ciphertext), 16) == 0 do
     padded = :crypto.crypto_one_time(:aes_256_cbc, key(secret), iv, ciphertext, false)
     pad = :binary.last(padded)
     length = byte_size(padded) - pad
@@ -56,7 +57,7 @@ defmodule NativeGossip.Test.ReferencePeer do
       else: {:error, :undecryptable}
   end
 
-  defp unseal(_packet, _secret), do: {:error, :undecryptable}
+  def unseal(_packet, _secret), do: {:error, :undecryptable}
 
   defp parse(@prelude <> term) do
     case :erlang.binary_to_term(term) do

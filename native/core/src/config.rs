@@ -82,8 +82,8 @@ pub struct NetworkConfig {
 
 #[derive(Clone, Debug)]
 pub enum InterfaceSelection {
-    /// The interface to which the system routes the group, and those to which it did before. Without a route, and with
-    /// IPv6: [`All`](Self::All).
+    /// The interface to which the system routes the group, those to which it did before, and the one with the address in
+    /// the node's name. Without a route, and with IPv6: [`All`](Self::All).
     Routed,
     /// Every interface that is up; the loopback only if there is no other, and only for IPv4.
     All,
@@ -94,6 +94,16 @@ pub enum InterfaceSelection {
 pub enum InterfaceSelector {
     Address(IpAddr),
     Name(String),
+}
+
+impl InterfaceSelection {
+    pub(crate) fn is_loopback(&self) -> bool {
+        let is_loopback = |selector: &InterfaceSelector| match selector {
+            InterfaceSelector::Address(address) => address.is_loopback(),
+            InterfaceSelector::Name(name) => name == "lo" || name == "lo0",
+        };
+        matches!(self, Self::Listed(selectors) if selectors.iter().all(is_loopback))
+    }
 }
 
 impl NetworkConfig {

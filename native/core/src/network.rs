@@ -1,6 +1,6 @@
 //! The boundary between what decides and what acts.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 
 use crate::event::{SocketStep, SystemError};
 
@@ -23,6 +23,11 @@ pub trait Network {
     /// The system may have no descriptors left.
     fn interfaces(&mut self) -> Result<Vec<ScannedAddress>, SystemError>;
 
+    /// Returns the index of an interface. That may work even if they can't be listed.
+    fn interface_index(&mut self, _name: &str) -> Option<u32> {
+        None
+    }
+
     /// Says whether interfaces, addresses or routes have changed since the last scan.
     fn interface_news(&mut self) -> InterfaceNews {
         InterfaceNews::Unknown
@@ -31,11 +36,11 @@ pub trait Network {
     /// Returns whether a packet with this source was sent by this host.
     fn is_own_address(&mut self, source: SocketAddr) -> bool;
 
-    /// Returns the address from which the system would send to this group, if it has a route.
+    /// Returns the index of the interface to which the system routes this address, if any.
     ///
     /// # Errors
     /// The system may have no descriptors left.
-    fn route(&mut self, group: SocketAddr) -> Result<Option<IpAddr>, SystemError>;
+    fn route(&mut self, target: SocketAddrV4) -> Result<Option<u32>, SystemError>;
 
     /// Joins the group on this interface. An existing membership is kept.
     ///

@@ -2,18 +2,22 @@
 
 mod status;
 
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use rand_core::CryptoRng;
 
 use crate::{
     Config, Counters, Engine, Event, Network, NetworkConfig, NodeName, Now, Received, RecvMeta,
-    Report, Time,
+    Refusal, Report, Time,
     alerts::Alerts,
     backoff::Backoff,
     budget::ReceiveLimit,
     event::{Component, Fault, SocketStep, SystemError},
     group::Group,
+    packet::{MAX_ECHOES, addresses},
     seeds::Seeds,
     status::Readiness,
 };
@@ -37,9 +41,12 @@ pub struct Node<R> {
     target: SocketAddr,
     is_open: bool,
     reopen: Backoff,
-    /// `None` if heartbeats are broadcast.
-    group: Option<Group>,
+    group: Group,
+    /// Whether the user chose only the loopback.
+    is_on_loopback: bool,
     seeds: Seeds,
+    /// Hosts that have us as a seed, and need our next heartbeat to prove that theirs are new.
+    unproven_callers: Vec<IpAddr>,
     limit: ReceiveLimit,
     alerts: Alerts,
     send_failures: u64,
@@ -57,8 +64,10 @@ impl<R: CryptoRng> Node<R> {
             target: network.target(),
             is_open: false,
             reopen: REOPEN,
-            group: (!network.broadcast_only).then(|| Group::new(network, hears_groups)),
+            group: Group::new(network, hears_groups),
+            is_on_loopback: network.multicast_if.is_loopback() && !network.broadcast_only,
             seeds: Seeds::default(),
+            unproven_callers: Vec::new(),
             limit: ReceiveLimit::new(network.receive_limit),
             alerts: Alerts::default(),
             send_failures: 0,
@@ -71,6 +80,7 @@ impl<R: CryptoRng> Node<R> {
         if identity.is_none() {
             self.seeds.stop();
         }
+        self.group.set_named(now.time, identity.as_ref().and_then(NodeName::address));
         self.engine.set_identity(now.time, identity);
     }
 
@@ -93,11 +103,16 @@ impl<R: CryptoRng> Node<R> {
 
     /// Stops for good: announces it in a last burst, then sends nothing and connects to no node.
     pub fn drain(&mut self, now: Now) {
+        self.seeds.stop();
         self.engine.drain(now.time);
     }
 
     /// Takes note of a connection that began, failed or ended.
     pub fn report(&mut self, now: Now, node: &NodeName, report: Report) {
+        let peers = &self.engine.peers;
+        if report == Report::Connected && !peers.is_up(node) && peers.is_outside_group(node) {
+            self.engine.greet(now.time);
+        }
         self.engine.report(now.time, node, report);
         self.log_events(now.time);
     }
@@ -114,8 +129,8 @@ impl<R: CryptoRng> Node<R> {
         if !self.is_open {
             return;
         }
-        if let Some(group) = &mut self.group {
-            group.reconcile(now.time, network, &mut self.alerts);
+        if self.group.reconcile(now.time, network, &mut self.alerts) {
+            self.engine.addresses = addresses::write(self.group.sources());
         }
         self.burst_if_wanted(now.time);
         self.send(now, network);
@@ -139,7 +154,7 @@ impl<R: CryptoRng> Node<R> {
     }
 
     /// Judges a datagram. `None` if it was sent to another group: Linux before 4.20 delivers those of IPv6 to every socket
-    /// with the same port.
+    /// with the same port. Also if it comes from another host, although we only look for nodes on this one.
     pub fn receive(
         &mut self,
         now: Now,
@@ -147,40 +162,49 @@ impl<R: CryptoRng> Node<R> {
         meta: &RecvMeta,
         datagram: &[u8],
     ) -> Option<Received> {
-        let was_unread = self.limit.received(now.time);
-        if let Some(group) = self.group.as_mut().filter(|_| was_unread) {
-            group.overrun(now.time);
+        if self.limit.received(now.time) {
+            self.group.overrun(now.time);
         }
         if meta.destination.is_some_and(|to| to.is_multicast() && to != self.target.ip()) {
             return None;
         }
-        let is_own_host = || network.is_own_address(meta.source);
-        let received = self.engine.receive_from(now, meta.source.ip(), datagram, is_own_host);
+        let (source, scan) = (meta.source.ip(), &self.group.scan);
+        let is_local = || source.is_loopback() || scan.has_address(source);
+        if self.is_on_loopback && self.seeds.is_empty() && !is_local() {
+            return None;
+        }
+        let is_own_host =
+            || is_local() || self.seeds.has_sent(datagram) || network.is_own_address(meta.source);
+        let received = self.engine.receive_from(now, source, datagram, is_own_host);
         self.log_events(now.time);
-        let group = self.group.as_ref();
-        let interface = || group.and_then(|group| group.interface_name(meta.interface));
+        let interface = || self.group.scan.interface_name(meta.interface);
+        let is_to_seed = self.is_to_seed(meta);
         match &received {
             Received::Peer(heartbeat) | Received::Copy(heartbeat) => {
                 let node = &heartbeat.node;
-                self.engine.peers.note_path(now.time, node, meta);
-                self.seeds.heard(meta.source.ip());
+                self.engine.peers.note_path(now.time, node, meta, is_to_seed);
+                self.seeds.heard(source);
                 self.alerts.debug(|| Event::HeartbeatReceived {
                     node: node.clone(),
                     source: meta.source,
                     interface: interface(),
                     loss: self.engine.peers.loss(node),
                 });
-                if let Some(group) = &mut self.group {
-                    group.heard(now.time, node, |node| self.engine.peers.is_expected(node), meta);
-                }
+                self.group.heard(now.time, node, |node| self.engine.peers.is_expected(node), meta);
             }
             Received::Echo => {
                 self.echoed_at = Some(now.time);
-                if let Some(group) = &mut self.group {
-                    group.echoed(now.time, meta, &mut self.alerts);
+                self.group.echoed(now.time, meta, &mut self.alerts);
+            }
+            Received::Refused(cause) => {
+                self.alerts.refused(now.time, *cause, meta, interface);
+                if *cause == Refusal::Stale
+                    && is_to_seed
+                    && self.unproven_callers.len() < MAX_ECHOES
+                {
+                    self.unproven_callers.push(source);
                 }
             }
-            Received::Refused(cause) => self.alerts.refused(now.time, *cause, meta, interface),
         }
         Some(received)
     }
@@ -199,9 +223,7 @@ impl<R: CryptoRng> Node<R> {
         self.limit.note_empty_queue();
         let silence = (self.engine.pace.longest_gap() * 5 / 2).max(SHORTEST_SILENCE);
         let is_expected = |node: &NodeName| self.engine.peers.is_expected(node);
-        if let Some(group) = &mut self.group {
-            group.heal(now.time, network, &mut self.alerts, silence, is_expected);
-        }
+        self.group.heal(now.time, network, &mut self.alerts, silence, is_expected);
         self.burst_if_wanted(now.time);
     }
 
@@ -209,11 +231,10 @@ impl<R: CryptoRng> Node<R> {
     pub fn deadline(&self) -> Option<Time> {
         let announcement = self.engine.announcement_deadline();
         let deadlines = if self.is_open {
-            let group = self.group.as_ref().map(Group::deadline);
-            let (pause_ends, seeds) = (self.limit.deadline(), self.seeds.deadline());
-            [self.engine.deadline(), announcement, group, pause_ends, seeds]
+            let heartbeat = self.seeds.deadline().or(self.engine.deadline());
+            [heartbeat, announcement, Some(self.group.deadline()), self.limit.deadline()]
         } else {
-            [Some(self.reopen.next()), announcement, None, None, None]
+            [Some(self.reopen.next()), announcement, None, None]
         };
         deadlines.into_iter().flatten().min()
     }
@@ -256,9 +277,7 @@ impl<R: CryptoRng> Node<R> {
             Ok(()) => {
                 self.is_open = true;
                 self.limit.reset();
-                if let Some(group) = &mut self.group {
-                    group.restart(now);
-                }
+                self.group.restart(now);
                 self.alerts.clear(now, &Component::Socket);
                 self.engine.burst(now);
             }
@@ -273,37 +292,35 @@ impl<R: CryptoRng> Node<R> {
     }
 
     fn burst_if_wanted(&mut self, now: Time) {
-        if self.group.as_mut().is_some_and(|group| std::mem::take(&mut group.wants_burst)) {
+        if std::mem::take(&mut self.group.wants_burst) {
             self.engine.burst(now);
         }
     }
 
-    fn send(&mut self, now: Now, network: &mut impl Network) {
-        if let Some(packet) = self.engine.heartbeat(now) {
-            self.log_events(now.time);
-            self.send_failures += match &mut self.group {
-                Some(group) => group.send(now.time, network, &mut self.alerts, &packet),
-                None => self.broadcast(now.time, network, &packet),
-            };
-            self.alerts.debug(|| Event::HeartbeatSent);
-            self.seeds.enqueue(now.time, network, &mut self.alerts, packet);
-        }
-        self.send_failures += self.seeds.send(now.time, network);
+    /// Whether a packet was sent to us as a seed. If the system doesn't say, the random port of such packets does.
+    fn is_to_seed(&self, meta: &RecvMeta) -> bool {
+        let by_port = meta.source.port() != self.target.port();
+        meta.destination.map_or(by_port, |to| to != self.target.ip())
     }
 
-    /// Returns how often the system refused.
-    fn broadcast(&mut self, now: Time, network: &mut impl Network, packet: &[u8]) -> u64 {
-        let target = self.target;
-        match network.send_to(packet, target) {
-            Ok(()) => {
-                self.alerts.clear(now, &Component::SendTo(target));
-                0
-            }
-            Err(error) => {
-                self.alerts.raise(now, Fault::SendTo { target, error });
-                1
-            }
+    fn send(&mut self, now: Now, network: &mut impl Network) {
+        // A heartbeat waits until all seeds have the last one.
+        if self.seeds.deadline().is_none()
+            && let Some(mut packet) = self.engine.heartbeat(now)
+        {
+            self.log_events(now.time);
+            self.send_failures += self.group.send(now.time, network, &mut self.alerts, &packet);
+            self.alerts.debug(|| Event::HeartbeatSent);
+            self.engine.mark(&mut packet);
+            self.seeds.enqueue(now.time, network, &mut self.alerts, packet);
+            let callers = self.engine.peers.callers(now.time, self.engine.pace.recent());
+            let callers = callers.chain(self.unproven_callers.drain(..));
+            // On this host, our port leads back to us.
+            let remote =
+                callers.filter(|host| !host.is_loopback() && !self.group.scan.has_address(*host));
+            self.seeds.add_callers(remote, self.target.port());
         }
+        self.send_failures += self.seeds.send(now.time, network);
     }
 }
 

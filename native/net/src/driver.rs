@@ -4,6 +4,7 @@ use std::{io, sync::LazyLock, thread, time::Duration};
 
 use native_gossip_core::{
     Config, Event, NetworkConfig, Node, NodeName, Now, Time,
+    packet::addresses::Dialable,
     status::{PeerStatus, Status},
 };
 use rand::rngs::StdRng;
@@ -126,6 +127,10 @@ impl Driver {
 
     pub fn peers(&self) -> Vec<PeerStatus> {
         self.node.peers(self.clock.now())
+    }
+
+    pub fn dialable(&self, name: &str) -> Option<Dialable> {
+        self.node.dialable(name)
     }
 
     /// Receives a batch of packets. Returns whether there may be more.

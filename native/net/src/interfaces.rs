@@ -1,8 +1,8 @@
-//! The interfaces of this host, and the route to a group.
+//! The interfaces of this host.
 
 use std::{
     io,
-    net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
 };
 
 use if_addrs::IfOperStatus;
@@ -11,10 +11,11 @@ use native_gossip_core::{InterfaceAddress, ScannedAddress};
 /// All addresses of all interfaces.
 pub(crate) fn list() -> io::Result<Vec<ScannedAddress>> {
     let found = if_addrs::get_if_addrs()?.into_iter().filter_map(|found| {
+        let is_point_to_point = is_tunnel(found.is_p2p, found.mac_addr.is_some(), cfg!(windows));
         let interface =
             InterfaceAddress { index: found.index?, address: found.addr.ip(), name: found.name };
         let is_up = is_up(&found.oper_status, cfg!(windows));
-        Some(ScannedAddress { interface, is_up, is_point_to_point: found.is_p2p })
+        Some(ScannedAddress { interface, is_up, is_point_to_point })
     });
     Ok(found.collect())
 }
@@ -29,12 +30,28 @@ fn is_up(status: &IfOperStatus, is_windows: bool) -> bool {
     }
 }
 
-/// The address from which the system would send to an IPv4 group, `None` if there is no route.
-pub(crate) fn route(group: SocketAddr) -> io::Result<Option<IpAddr>> {
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
+/// Wintun, the adapter of WireGuard and Tailscale on Windows, has the interface type 53, which if-addrs neither reports nor
+/// counts as point-to-point. Unlike a LAN adapter, it has no hardware address.
+fn is_tunnel(is_point_to_point: bool, has_hardware_address: bool, is_windows: bool) -> bool {
+    is_point_to_point || is_windows && !has_hardware_address
+}
+
+/// The address from which the system would send to this one, `None` if there is no route.
+pub(crate) fn source_for(target: SocketAddr) -> io::Result<Option<IpAddr>> {
+    let any: IpAddr =
+        if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0))?;
+    let _ = socket.set_broadcast(true);
     // Connecting a UDP socket looks up the route without sending anything.
-    let source = socket.connect(group).and_then(|()| socket.local_addr());
+    let source = socket.connect(target).and_then(|()| socket.local_addr());
     Ok(source.ok().map(|source| source.ip()))
+}
+
+/// Guesses the interface of a route from its source address, which the loopback may have as well.
+pub(crate) fn route_by_source(target: SocketAddr) -> io::Result<Option<u32>> {
+    let source = source_for(target)?;
+    let owner = list()?.into_iter().rfind(|found| Some(found.interface.address) == source);
+    Ok(owner.map(|found| found.interface.index))
 }
 
 #[cfg(test)]
@@ -48,6 +65,12 @@ mod tests {
             assert!(!is_up(&IfOperStatus::Down, is_windows));
             assert_eq!(is_up(&IfOperStatus::Unknown, is_windows), is_windows);
         }
+    }
+
+    #[test]
+    fn an_adapter_of_windows_without_a_hardware_address_is_a_tunnel() {
+        assert!(is_tunnel(false, false, true));
+        assert!(!is_tunnel(false, true, true) && !is_tunnel(false, false, false));
     }
 
     #[test]

@@ -65,6 +65,9 @@ fn set_extras(socket: &Socket, config: &NetworkConfig) {
     let ttl = config.multicast_ttl.into();
     let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER);
     sys::prepare(socket, config.multicast_addr);
+    // Without joining, the stock strategy still hears groups that the host is in, such as 224.0.0.1.
+    #[cfg(target_os = "linux")]
+    let _ = config.broadcast_only.then(|| socket.set_multicast_all_v4(true));
     // Multicast packets loop back, so that nodes on the same host hear each other, and each node hears itself.
     match config.multicast_addr {
         IpAddr::V4(_) => {

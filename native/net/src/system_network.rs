@@ -2,7 +2,7 @@
 
 use std::{
     io::{self, ErrorKind},
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, SocketAddr, SocketAddrV4},
     time::Duration,
 };
 
@@ -111,13 +111,20 @@ impl Network for SystemNetwork {
         interfaces::list().map_err(system_error)
     }
 
-    fn is_own_address(&mut self, mut source: SocketAddr) -> bool {
-        source.set_port(0);
-        std::net::UdpSocket::bind(source).is_ok()
+    fn interface_index(&mut self, name: &str) -> Option<u32> {
+        sys::interface_index(name)
     }
 
-    fn route(&mut self, group: SocketAddr) -> Result<Option<IpAddr>, SystemError> {
-        interfaces::route(group).map_err(system_error)
+    /// Binding it would prove nothing: with `ip_nonlocal_bind`, Linux allows any address.
+    fn is_own_address(&mut self, source: SocketAddr) -> bool {
+        interfaces::source_for(source).is_ok_and(|ours| ours == Some(source.ip()))
+    }
+
+    fn route(&mut self, target: SocketAddrV4) -> Result<Option<u32>, SystemError> {
+        match sys::route(*target.ip()) {
+            Some(index) => Ok(Some(index)),
+            None => interfaces::route_by_source(target.into()).map_err(system_error),
+        }
     }
 
     fn join(&mut self, group: IpAddr, interface: &InterfaceAddress) -> Result<(), JoinError> {

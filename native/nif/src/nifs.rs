@@ -109,6 +109,12 @@ fn peers(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> NifResult<Vec<Te
 }
 
 #[rustler::nif]
+fn dialable(gossip_loop: ResourceArc<GossipLoop>, name: &str) -> Option<Vec<Ip>> {
+    let dialable = gossip_loop.with_driver(|driver| driver.dialable(name))??;
+    Some(dialable.into_iter().flatten().map(Ip).collect())
+}
+
+#[rustler::nif]
 fn loops() -> usize {
     gossip_loop::loops()
 }

@@ -1,9 +1,9 @@
 //! Which interfaces to join on.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use crate::{
-    InterfaceAddress, InterfaceSelection, InterfaceSelector, ScannedAddress,
+    InterfaceAddress, InterfaceSelection, InterfaceSelector, Network, ScannedAddress,
     event::{Fault, MissingReason},
 };
 
@@ -23,9 +23,10 @@ struct Host<'a> {
     found: Vec<&'a ScannedAddress>,
     /// The interface to which the system routes the group.
     routed: Option<u32>,
+    named: Option<IpAddr>,
 }
 
-/// Chooses interfaces. `routed` is the address from which the system would send to the group.
+/// Chooses interfaces. `routed` is the one to which the system routes the group, `named` the address in our name.
 ///
 /// A VPN may take the route, but the other nodes are still on the local network. So a route into a point-to-point
 /// tunnel counts as no route. Other VPNs look like Ethernet, so the names in `remembered`, to which the route led
@@ -34,15 +35,14 @@ pub(super) fn choose(
     wanted: &InterfaceSelection,
     group: IpAddr,
     found: &[ScannedAddress],
-    routed: Option<IpAddr>,
+    routed: Option<u32>,
+    named: Option<IpAddr>,
     remembered: &mut Vec<String>,
 ) -> Chosen {
     let found = found.iter().filter(|f| f.interface.address.is_ipv4() == group.is_ipv4()).collect();
-    let mut host = Host { group, found, routed: None };
-    // The loopback may have the same address, and the route may lead to an interface that is down.
-    let is_routed = |f: &&&ScannedAddress| {
-        f.is_up && Some(f.interface.address) == routed && !host.is_loopback(f.interface.index)
-    };
+    let mut host = Host { group, found, routed: None, named };
+    // The route may lead to an interface that is down.
+    let is_routed = |f: &&&ScannedAddress| f.is_up && Some(f.interface.index) == routed;
     let routed = host.found.iter().find(is_routed).map(|f| &f.interface);
     if let Some(interface) = routed {
         let name = device(&interface.name);
@@ -75,17 +75,60 @@ pub(super) fn choose(
     }
 }
 
+/// Chooses interfaces if they can't be listed. The system finds them by their address or index, or picks one itself.
+pub(super) fn choose_blindly(
+    wanted: &InterfaceSelection,
+    group: IpAddr,
+    network: &mut impl Network,
+) -> Chosen {
+    let any = any_interface(group);
+    let InterfaceSelection::Listed(selectors) = wanted else {
+        return Chosen { interfaces: vec![any], missing: Vec::new() };
+    };
+    let interface = |selector: &InterfaceSelector| match selector {
+        // IPv6 only knows interfaces by their index.
+        InterfaceSelector::Address(address) => (address.is_ipv4() || address.is_unspecified())
+            .then(|| InterfaceAddress { name: address.to_string(), index: 0, address: *address }),
+        InterfaceSelector::Name(name) => {
+            let index = network.interface_index(name)?;
+            Some(InterfaceAddress { name: name.clone(), index, address: any.address })
+        }
+    };
+    Chosen { interfaces: selectors.iter().filter_map(interface).collect(), missing: Vec::new() }
+}
+
+/// Stands for the interface that the system chooses.
+pub(super) fn any_interface(group: IpAddr) -> InterfaceAddress {
+    let address = match group {
+        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    InterfaceAddress { name: "default".into(), index: 0, address }
+}
+
 impl Host<'_> {
     fn is_loopback(&self, index: u32) -> bool {
         let mut of_it = self.found.iter().filter(|f| f.interface.index == index);
         of_it.any(|f| f.interface.address.is_loopback())
     }
 
+    fn is_named(&self, index: u32) -> bool {
+        let mut of_it = self.found.iter().filter(|f| f.interface.index == index);
+        of_it.any(|f| Some(f.interface.address) == self.named)
+    }
+
     fn by_route(&self, remembered: &[String]) -> Chosen {
         let mut chosen = self.all();
         let routed = self.found.iter().find(|f| Some(f.interface.index) == self.routed);
-        if routed.is_some_and(|routed| !routed.is_point_to_point) {
-            chosen.interfaces.retain(|i| remembered.iter().any(|name| name == device(&i.name)));
+        match routed {
+            // That is how a user keeps discovery on this host.
+            Some(routed) if self.is_loopback(routed.interface.index) => {
+                chosen = Chosen { interfaces: vec![routed.interface.clone()], missing: Vec::new() };
+            }
+            Some(routed) if !routed.is_point_to_point => chosen.interfaces.retain(|i| {
+                self.is_named(i.index) || remembered.iter().any(|name| name == device(&i.name))
+            }),
+            _ => {}
         }
         chosen
     }

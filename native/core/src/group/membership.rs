@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Heartbeats in a row that don't return from a membership that is lost.
-const MISSING_ECHOES: u32 = 3;
+pub(super) const MISSING_ECHOES: u32 = 3;
 
 /// Pauses between attempts to heal a membership, until something is heard again.
 const REJOIN: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(120));

@@ -2,7 +2,7 @@
 
 use std::{
     collections::VecDeque,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, SocketAddr, SocketAddrV4},
 };
 
 use super::{InterfaceAddress, InterfaceNews, Network, RecvMeta, ScannedAddress};
@@ -21,7 +21,7 @@ pub(crate) const PORT: u16 = 45_892;
 #[derive(Default)]
 pub(crate) struct FakeNetwork {
     pub(crate) addresses: Vec<ScannedAddress>,
-    pub(crate) routed: Option<IpAddr>,
+    pub(crate) routed: Option<u32>,
     pub(crate) refused: Vec<String>,
     pub(crate) scans: usize,
     /// What the system says of changes until a test has it say something else.
@@ -97,7 +97,7 @@ impl Network for FakeNetwork {
         self.addresses.iter().any(|found| found.interface.address == source.ip())
     }
 
-    fn route(&mut self, _: SocketAddr) -> Result<Option<IpAddr>, SystemError> {
+    fn route(&mut self, _: SocketAddrV4) -> Result<Option<u32>, SystemError> {
         self.answer("route").map(|()| self.routed)
     }
 

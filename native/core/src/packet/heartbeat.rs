@@ -2,24 +2,25 @@
 
 use std::borrow::Cow;
 
-use super::PRELUDE;
+use super::{
+    PRELUDE,
+    term::{self, SMALL_ATOM_UTF8},
+};
 use crate::NodeName;
 
-/// The start of a map with one pair: the version of the format, the tag of a map, and its size.
-const MAP_OF_ONE: &[u8] = &[131, 116, 0, 0, 0, 1];
-const SMALL_ATOM_UTF8: u8 = 119;
-/// An atom in Latin-1, as OTP 25 and earlier send it.
-const ATOM: u8 = 100;
+/// The start of a map: the version of the format, and the tag.
+const MAP: &[u8] = &[131, 116];
 const KEY: &str = "node";
 
 /// Room for the longest name and the longest trailer, in bytes.
-const LONGEST: usize = 400;
+const LONGEST: usize = 544;
 
 /// Encodes the heartbeat as OTP 26 and later do. Every OTP since 18 can read it.
 pub(super) fn encode(node: &NodeName) -> Vec<u8> {
     let mut packet = Vec::with_capacity(LONGEST);
     packet.extend(PRELUDE);
-    packet.extend(MAP_OF_ONE);
+    packet.extend(MAP);
+    packet.extend(1u32.to_be_bytes());
     for atom in [KEY, node.as_str()] {
         // A node name has at most 255 bytes.
         packet.extend([SMALL_ATOM_UTF8, u8::try_from(atom.len()).unwrap_or(u8::MAX)]);
@@ -28,29 +29,22 @@ pub(super) fn encode(node: &NodeName) -> Vec<u8> {
     packet
 }
 
-/// Returns the name, which isn't checked yet, and what follows the term.
+/// Returns the name, which isn't checked yet, and what follows the term. Further keys are ignored.
 pub(super) fn read(plaintext: &[u8]) -> Option<(Cow<'_, str>, &[u8])> {
-    let pair = plaintext.strip_prefix(PRELUDE)?.strip_prefix(MAP_OF_ONE)?;
-    let (key, rest) = read_atom(pair)?;
-    (key == KEY).then(|| read_atom(rest))?
-}
-
-fn read_atom(bytes: &[u8]) -> Option<(Cow<'_, str>, &[u8])> {
-    match bytes {
-        [SMALL_ATOM_UTF8, len, rest @ ..] => {
-            let (text, rest) = rest.split_at_checked((*len).into())?;
-            Some((std::str::from_utf8(text).ok()?.into(), rest))
-        }
-        [ATOM, high, low, rest @ ..] => {
-            let (text, rest) = rest.split_at_checked(u16::from_be_bytes([*high, *low]).into())?;
-            let text = match std::str::from_utf8(text) {
-                Ok(ascii) if ascii.is_ascii() => ascii.into(),
-                _ => text.iter().copied().map(char::from).collect(),
-            };
-            Some((text, rest))
-        }
-        _ => None,
+    let (pairs, mut rest) = term::number::<4>(plaintext.strip_prefix(PRELUDE)?.strip_prefix(MAP)?)?;
+    let mut name = None;
+    for _ in 0..pairs {
+        rest = match term::read_atom(rest) {
+            Some((key, value)) if key == KEY => {
+                // Erlang refuses a map that has a key twice.
+                let (node, rest) = term::read_atom(value).filter(|_| name.is_none())?;
+                name = Some(node);
+                rest
+            }
+            _ => term::skip(rest, 2, 0)?,
+        };
     }
+    Some((name?, rest))
 }
 
 #[cfg(test)]
@@ -69,12 +63,22 @@ mod tests {
     }
 
     #[test]
+    fn further_keys_are_skipped_unless_they_nest_too_deeply() {
+        let nested = |tuples: usize| {
+            let value = [&b"h\x01".repeat(tuples)[..], b"j"].concat();
+            [b"heartbeat::\x83t\0\0\0\x02w\x01a", &value[..], b"w\x04nodew\x03a@hNG"].concat()
+        };
+        assert_eq!(read(&nested(31)), Some(("a@h".into(), &b"NG"[..])));
+        assert_eq!(read(&nested(32)), None);
+    }
+
+    #[test]
     fn anything_but_a_map_with_an_atom_under_node_is_refused() {
         let whole = b"heartbeat::\x83t\0\0\0\x01w\x04nodew\x03a@h";
         assert!(read(whole).is_some());
         (0..whole.len()).for_each(|len| assert_eq!(read(&whole[..len]), None, "{len} bytes"));
         for other in [
-            &b"heartbeat::\x83t\0\0\0\x02w\x04nodew\x03a@hw\x01aw\x01b"[..],
+            &b"heartbeat::\x83t\0\0\0\x02w\x04nodew\x03a@hw\x04nodew\x03b@h"[..],
             b"heartbeat::\x83t\0\0\0\x01w\x04nodem\0\0\0\x03a@h",
             b"heartbeat::\x83t\0\0\0\x01w\x04Nodew\x03a@h",
             b"heartbeat::\x83t\0\0\0\x01w\x04nodew\x03a@\xf6",

@@ -3,7 +3,7 @@
 //! ```text
 //! "NG" | version 1 (1 byte) | flags (1) | length of the whole trailer (1) | stamp, u64 (8) | label (8)
 //! if signed:  incarnation (8) | seq, u32 (4) | n (1) | n echoes of 8 bytes, n <= 8
-//!             | fields of later releases | MAC (16)
+//!             | addresses | fields of later releases | MAC (16)
 //! ```
 //!
 //! Numbers are big-endian. Bit 0 of the flags means signed, bit 1 that the node is leaving. In a signed trailer, other
@@ -21,9 +21,11 @@ const SIGNED: u8 = 1;
 const LEAVING: u8 = 2;
 /// Bytes of an unsigned trailer.
 const LEN: usize = 2 + 1 + 1 + 1 + 8 + 8;
+/// Bytes that a signed one adds before its echoes.
+const SIGNED_LEN: usize = 8 + 4 + 1;
 const MAC_LEN: usize = 16;
 
-/// With eight echoes, a trailer has 114 bytes.
+/// With eight echoes, a trailer has 114 bytes without its addresses.
 pub const MAX_ECHOES: usize = 8;
 
 /// The incarnations that a heartbeat echoes. Any after the eighth are left out.
@@ -90,9 +92,10 @@ pub struct Signed {
 }
 
 impl Trailer {
-    /// Appends it to a heartbeat. If it is signed, the MAC has to follow.
-    pub(super) fn write(&self, to: &mut Vec<u8>) {
-        let more = |signed: &Signed| 8 + 4 + 1 + 8 * signed.echoes.len() + MAC_LEN;
+    /// Appends it to a heartbeat. If it is signed, it ends in the `addresses`, and the MAC has to follow.
+    pub(super) fn write(&self, addresses: &[u8], to: &mut Vec<u8>) {
+        let more =
+            |signed: &Signed| SIGNED_LEN + 8 * signed.echoes.len() + addresses.len() + MAC_LEN;
         let len = LEN + self.signed.as_ref().map_or(0, more);
         let flags = if self.signed.is_some() { SIGNED } else { 0 }
             | if self.is_leaving { LEAVING } else { 0 };
@@ -105,6 +108,7 @@ impl Trailer {
             to.extend(signed.seq.to_be_bytes());
             to.push(u8::try_from(signed.echoes.len()).unwrap_or(u8::MAX));
             signed.echoes.iter().for_each(|echo| to.extend(echo.to_be_bytes()));
+            to.extend(addresses);
         }
     }
 }
@@ -120,6 +124,20 @@ pub(super) fn read(bytes: &[u8]) -> Option<(Option<Trailer>, Option<Mac>)> {
         [b'N', b'G', version, ..] if *version > VERSION => Some((None, None)),
         _ => None,
     }
+}
+
+/// The part of a signed trailer between its echoes and its MAC.
+pub(super) fn addresses<'a>(bytes: &'a [u8], signed: &Signed) -> &'a [u8] {
+    let start = LEN + SIGNED_LEN + 8 * signed.echoes.len();
+    bytes.get(start..bytes.len().saturating_sub(MAC_LEN)).unwrap_or_default()
+}
+
+/// Ends a heartbeat that has no trailer with a number by which its sender recognises it. All readers ignore that as a
+/// trailer of a later version.
+pub(crate) fn mark(heartbeat: &mut Vec<u8>, number: u32) {
+    heartbeat.extend(MAGIC);
+    heartbeat.push(u8::MAX);
+    heartbeat.extend(number.to_be_bytes());
 }
 
 fn read_version_1(bytes: &[u8]) -> Option<(Trailer, Option<Mac>)> {
@@ -171,7 +189,7 @@ mod tests {
 
     fn bytes(trailer: &Trailer) -> Vec<u8> {
         let mut bytes = Vec::new();
-        trailer.write(&mut bytes);
+        trailer.write(&[], &mut bytes);
         if trailer.signed.is_some() {
             bytes.extend([0xee; MAC_LEN]);
         }

@@ -14,6 +14,8 @@ use crate::{
     budget::{NewNames, PROBES},
     dials::Dials,
     event::DisconnectReason,
+    pace,
+    packet::addresses::Dialable,
     replay::{Loss, Window},
     status::{HeartbeatForm, PeerState, PeerStatus, Readiness},
     token_bucket::TokenBucket,
@@ -75,6 +77,8 @@ pub(crate) struct Heard<'a> {
     pub(crate) has_restarted: bool,
     /// `None` if the heartbeat may be a recording.
     pub(crate) is_leaving: Option<bool>,
+    /// `None` unless it proves where it came from.
+    pub(crate) dialable: Option<Dialable>,
     pub(crate) form: HeartbeatForm,
     pub(crate) secret_index: Option<usize>,
 }
@@ -104,12 +108,13 @@ impl Peers {
 
     /// Ends what only heartbeats keep true, for the peers that have fallen silent. Counts the peers again.
     pub(crate) fn expire(&mut self, now: Time, longest_gap: Duration, events: &mut Vec<Event>) {
-        let silence = recent(longest_gap);
+        let silence = pace::recent(longest_gap);
         (self.alive, self.connected) = (0, 0);
         self.table.retain(|node, peer| {
             let ago = now - peer.heard_at;
             if ago > silence {
                 peer.failures = Failures::default();
+                peer.dialable = Dialable::default();
                 // With the user's own functions, no report may ever come.
                 if peer.is_up() && self.refresh_interval.is_some() {
                     self.dials.cancel(peer.state.turn(), node);
@@ -177,6 +182,9 @@ impl Peers {
         let Some(peer) = self.table.get_mut(heard.node) else { return Ok(None) };
         let was_silent = peer.heard_at + heard.longest_gap * SILENT_GAPS <= now;
         (peer.heard_at, peer.form, peer.secret_index) = (now, heard.form, heard.secret_index);
+        if let Some(dialable) = heard.dialable {
+            peer.dialable = dialable;
+        }
         if let Some(is_leaving) = heard.is_leaving {
             peer.goodbye_at = is_leaving.then_some(now);
         }
@@ -270,11 +278,35 @@ impl Peers {
         peer.is_missed() && !peer.is_leaving()
     }
 
-    /// Notes how the last heartbeat came.
-    pub(crate) fn note_path(&mut self, now: Time, node: &NodeName, path: &RecvMeta) {
-        if let Some(peer) = self.table.get_mut(node).filter(|peer| peer.heard_at == now) {
+    /// Notes how a heartbeat came.
+    pub(crate) fn note_path(
+        &mut self,
+        now: Time,
+        node: &NodeName,
+        path: &RecvMeta,
+        is_to_seed: bool,
+    ) {
+        let Some(peer) = self.table.get_mut(node) else { return };
+        if peer.heard_at == now {
             peer.path = Some(*path);
         }
+        if !is_to_seed {
+            peer.in_group_at = Some(now);
+        }
+    }
+
+    /// The hosts of the connected peers that only reach us as one of their seeds.
+    pub(crate) fn callers(&self, now: Time, recent: Duration) -> impl Iterator<Item = IpAddr> {
+        self.table.values().filter_map(move |peer| peer.caller(now, recent))
+    }
+
+    /// Whether this peer was heard, but never in the group.
+    pub(crate) fn is_outside_group(&self, node: &NodeName) -> bool {
+        self.table.get(node).is_some_and(|peer| peer.in_group_at.is_none())
+    }
+
+    pub(crate) fn dialable(&self, name: &str) -> Option<Dialable> {
+        self.table.get(name).map(|peer| peer.dialable)
     }
 
     /// Returns the number of peers in each state.
@@ -326,14 +358,6 @@ impl Peers {
         let (node, peer) = idle.min_by_key(|(_, peer)| peer.heard_at)?;
         (peer.heard_at + REMEMBERED <= now).then(|| node.clone())
     }
-}
-
-/// For how long something that was heard describes the present.
-///
-/// Six gaps hold twelve heartbeats on average: a link that loses 30 % drops them all once in a million times. A peer may
-/// send less often than we do, so it is at least six gaps of the stock strategy.
-pub(crate) fn recent(longest_gap: Duration) -> Duration {
-    (6 * longest_gap).max(Duration::from_secs(30))
 }
 
 /// Decides which of two nodes dials first, so that each node does for about half of its peers.

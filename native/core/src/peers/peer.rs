@@ -8,6 +8,7 @@ use crate::{
     alerts::LINES,
     backoff::Backoff,
     event::DisconnectReason,
+    packet::addresses::Dialable,
     replay::Window,
     status::{HeartbeatForm, PeerState, PeerStatus},
 };
@@ -68,6 +69,9 @@ pub(super) struct Peer {
     pub(super) secret_index: Option<usize>,
     pub(super) path: Option<RecvMeta>,
     pub(super) goodbye_at: Option<Time>,
+    /// When it was last heard in the group or by broadcast, and not as the seed of its node.
+    pub(super) in_group_at: Option<Time>,
+    pub(super) dialable: Dialable,
     pub(super) window: Window,
     /// The source that is charged for this name until the peer is connected.
     pub(super) named_by: Option<IpAddr>,
@@ -86,6 +90,8 @@ impl Peer {
             secret_index: None,
             path: None,
             goodbye_at: None,
+            in_group_at: None,
+            dialable: Dialable::default(),
             window: Window::default(),
             named_by: Some(source),
             probe: PROBE,
@@ -100,6 +106,14 @@ impl Peer {
 
     pub(super) fn is_leaving(&self) -> bool {
         self.goodbye_at.is_some()
+    }
+
+    /// Its host, if it is connected, and has lately reached us only as one of its seeds.
+    pub(super) fn caller(&self, now: Time, recent: Duration) -> Option<IpAddr> {
+        let is_caller = self.is_up() && self.in_group_at.is_none_or(|at| now - at > recent);
+        self.path
+            .filter(|_| is_caller && now - self.heard_at <= recent)
+            .map(|path| path.source.ip())
     }
 
     pub(super) fn is_idle(&self) -> bool {

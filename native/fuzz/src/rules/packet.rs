@@ -5,8 +5,8 @@ use aes::{
     cipher::{BlockModeEncrypt, InnerIvInit, KeyInit, block_padding::Pkcs7},
 };
 use native_gossip_core::{
-    Config, Engine, NodeName, Received, Secret, Time,
-    packet::{self, Keyring},
+    Config, Engine, NodeName, Received, Secret, Time, WallTime,
+    packet::{self, Form, Keyring, Label, Signed, Trailer, addresses},
 };
 use sha2::{Digest, Sha256};
 
@@ -15,9 +15,29 @@ use super::dice::Dice;
 const SECRET: &[u8] = b"somepassword";
 const IV: [u8; 16] = *b"any sixteen byte";
 
-/// A plain datagram.
-pub fn packet(datagram: &[u8]) {
-    judge(&[], datagram);
+/// The input as a plain datagram, as the value of a further key, and as the addresses in a signed trailer.
+pub fn packet(input: &[u8]) {
+    judge(&[], input);
+    judge(&[], &[b"heartbeat::\x83t\0\0\0\x02w\x01a", input, b"w\x04nodew\x03a@h"].concat());
+    listing(&input[..input.len().min(141)]);
+}
+
+fn listing(listed: &[u8]) {
+    let source = [10, 0, 0, 1];
+    if let Some([ipv4, _]) = addresses::dialable(listed, source.into()) {
+        assert_eq!(ipv4, Some(source.into()));
+        assert!(listed.windows(4).any(|octets| octets == source), "the source isn't listed");
+    }
+    let config = Config { secrets: vec![Secret(SECRET.to_vec())], ..Config::default() };
+    let signed = Some(Signed { incarnation: 1, seq: 1, echoes: (0..8).collect() });
+    let trailer =
+        Trailer { is_leaving: false, stamp: WallTime::default(), label: Label::default(), signed };
+    let (node, keyring) =
+        (NodeName::parse("a@h").expect("a name"), Keyring::new(&config.secrets, None));
+    let datagram = packet::encode_listing(&node, &trailer, listed, &keyring, Form::Plain);
+    let received =
+        Engine::new(config, Dice::new(0)).receive(Time::ZERO.into(), source.into(), &datagram);
+    assert!(matches!(received, Received::Peer(_)), "later fields made it {received:?}");
 }
 
 /// A sealed datagram: the input as it comes, and the input sealed by us, then with a flipped bit. The first two bytes

@@ -9,6 +9,7 @@
 //!   those of the last call
 //! - `Headers`: what receiving needs on the same thread
 //! - `monitor_interfaces(group, poller)`: watches an `InterfaceMonitor` that reports changes, if the system can
+//! - `route(target)` and `interface_index(name)`: the index of an interface, if the system says
 //! - `prepare_for_seeds(socket, group)` and `next_error(socket)`: which packets didn't arrive, if the system reports it
 
 use std::{io, net::IpAddr};
@@ -22,8 +23,8 @@ use socket2::SockRef;
 mod system;
 
 pub(crate) use system::{
-    Headers, InterfaceMonitor, Receiver, is_membership_limit, monitor_interfaces, next_error,
-    prepare, prepare_for_seeds, send_by,
+    Headers, InterfaceMonitor, Receiver, interface_index, is_membership_limit, monitor_interfaces,
+    next_error, prepare, prepare_for_seeds, route, send_by,
 };
 
 /// One more byte than the longest valid datagram, to recognize longer ones.

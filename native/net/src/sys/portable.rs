@@ -24,6 +24,14 @@ pub(crate) fn next_error(_socket: &std::net::UdpSocket) -> Option<(SocketAddr, i
     None
 }
 
+pub(crate) fn route(_target: Ipv4Addr) -> Option<u32> {
+    None
+}
+
+pub(crate) fn interface_index(_name: &str) -> Option<u32> {
+    None
+}
+
 pub(crate) type InterfaceMonitor = Infallible;
 
 pub(crate) fn monitor_interfaces(_group: IpAddr, _poller: &Poller) -> io::Result<InterfaceMonitor> {

@@ -23,6 +23,7 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 pub(crate) enum Told {
     Peer(String),
     Connected(String),
+    Disconnected,
     Sent,
     Heard(String),
     Refused(Refusal, u64),
@@ -47,6 +48,7 @@ impl From<Event> for Told {
             Event::FaultRaised(fault) => Self::Raised(fault),
             Event::FaultCleared(fault) => Self::Cleared(fault),
             Event::PeerConnected(node) => Self::Connected(node.to_string()),
+            Event::PeerDisconnected { .. } => Self::Disconnected,
             Event::GroupJoined(_, interface) => {
                 assert!(interface.address.is_loopback());
                 Self::Joined

@@ -46,7 +46,9 @@ fn chosen(
     routed: Option<&str>,
 ) -> (Vec<String>, usize) {
     let mut remembered = vec!["eth2".to_owned()];
-    let chosen = choose(wanted, address(group), found, routed.map(address), &mut remembered);
+    let routed = found.iter().find(|f| Some(f.interface.address) == routed.map(address));
+    let routed = routed.map(|routed| routed.interface.index);
+    let chosen = choose(wanted, address(group), found, routed, None, &mut remembered);
     let shown = |i: &InterfaceAddress| format!("{} {}", i.name, i.address);
     (chosen.interfaces.iter().map(shown).collect(), chosen.missing.len())
 }
@@ -88,6 +90,19 @@ fn by_default_the_interface_of_the_route_is_chosen_and_without_a_route_all() {
 }
 
 #[test]
+fn the_interface_with_the_address_in_our_name_is_added_unless_the_route_leads_to_the_loopback() {
+    for (routed, named, expected) in [
+        (2, "10.1.0.1", &["eth0", "eth1"][..]),
+        (2, "127.0.0.1", &["eth0"]),
+        (1, "10.1.0.1", &["lo"]),
+    ] {
+        let (wanted, named) = (InterfaceSelection::Routed, Some(address(named)));
+        let chosen = choose(&wanted, GROUP, &host(), Some(routed), named, &mut vec![]);
+        assert_eq!(chosen.interfaces.iter().map(|i| &i.name).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
 fn listed_interfaces_are_found_by_name_label_and_address() {
     let found = [host(), found(&[("br0:1", "10.3.0.1")])].concat();
     let wanted = listed(&["eth1", "10.0.0.1", "eth0", "127.0.0.53", "br0"]);
@@ -99,7 +114,7 @@ fn listed_interfaces_are_found_by_name_label_and_address() {
 #[test]
 fn a_listed_interface_that_is_missing_is_a_fault_with_its_reason() {
     let wanted = listed(&["eth2", "eth7", "10.7.0.1"]);
-    let missing = choose(&wanted, GROUP, &host(), None, &mut vec![]).missing;
+    let missing = choose(&wanted, GROUP, &host(), None, None, &mut vec![]).missing;
     let reason = |fault: &Fault| match fault {
         Fault::InterfaceMissing { reason, .. } => Some(*reason),
         _ => None,

@@ -2,7 +2,7 @@
 
 use std::{
     collections::VecDeque,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4},
     rc::Rc,
 };
 
@@ -262,8 +262,8 @@ impl Network for Port<'_> {
         self.host.interfaces.iter().any(|interface| interface.address.address == source.ip())
     }
 
-    fn route(&mut self, _: SocketAddr) -> Result<Option<IpAddr>, SystemError> {
-        Ok(self.host.routed().map(|interface| interface.address.address))
+    fn route(&mut self, _: SocketAddrV4) -> Result<Option<u32>, SystemError> {
+        Ok(self.host.routed().map(|interface| interface.address.index))
     }
 
     fn join(&mut self, _: IpAddr, interface: &InterfaceAddress) -> Result<(), JoinError> {

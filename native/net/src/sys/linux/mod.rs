@@ -3,44 +3,25 @@
 use std::{
     io::{self, IoSlice, IoSliceMut},
     net::{IpAddr, Ipv4Addr, SocketAddr},
-    os::fd::{AsRawFd, OwnedFd},
+    os::fd::AsRawFd,
 };
 
-use mio::{net::UdpSocket, unix::SourceFd};
+use mio::net::UdpSocket;
 use native_gossip_core::InterfaceAddress;
 use nix::{
     cmsg_space, libc,
     sys::socket::{
-        AddressFamily, ControlMessage, ControlMessageOwned, MsgFlags, NetlinkAddr, SockFlag,
-        SockProtocol, SockType, SockaddrIn, SockaddrIn6, SockaddrLike, SockaddrStorage, bind,
-        recvmsg, sendmsg, setsockopt, sockopt,
+        ControlMessage, ControlMessageOwned, MsgFlags, SockaddrIn, SockaddrIn6, SockaddrLike,
+        SockaddrStorage, recvmsg, sendmsg, setsockopt, sockopt,
     },
 };
 use socket2::{InterfaceIndexOrAddress, Socket};
 
-use crate::poller::{INTERFACES, Poller};
-
+mod netlink;
 mod receiver;
 
+pub(crate) use netlink::{InterfaceMonitor, monitor_interfaces, route};
 pub(crate) use receiver::{Headers, Receiver};
-
-/// rtnetlink(7) groups. IPv4 groups are routed, by rules that a VPN may change. IPv6 groups aren't.
-const CHANGES_V4: libc::c_int =
-    libc::RTMGRP_LINK | libc::RTMGRP_IPV4_IFADDR | libc::RTMGRP_IPV4_ROUTE | libc::RTMGRP_IPV4_RULE;
-const CHANGES_V6: libc::c_int = libc::RTMGRP_LINK | libc::RTMGRP_IPV6_IFADDR;
-
-/// A netlink socket that is readable once something has changed.
-pub(crate) type InterfaceMonitor = OwnedFd;
-
-pub(crate) fn monitor_interfaces(group: IpAddr, poller: &Poller) -> io::Result<InterfaceMonitor> {
-    let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
-    let protocol = SockProtocol::NetlinkRoute;
-    let socket = nix::sys::socket::socket(AddressFamily::Netlink, SockType::Raw, flags, protocol)?;
-    let changes = if group.is_ipv4() { CHANGES_V4 } else { CHANGES_V6 };
-    bind(socket.as_raw_fd(), &NetlinkAddr::new(0, changes.cast_unsigned()))?;
-    poller.watch(&mut SourceFd(&socket.as_raw_fd()), INTERFACES)?;
-    Ok(socket)
-}
 
 /// Asks for packets of joined groups only, and for the interface and the destination of each.
 pub(crate) fn prepare(socket: &Socket, group: IpAddr) {
@@ -90,7 +71,7 @@ pub(super) fn join_v4(
     group: &Ipv4Addr,
     interface: &InterfaceAddress,
 ) -> io::Result<()> {
-    socket.join_multicast_v4_n(group, &InterfaceIndexOrAddress::Index(interface.index))
+    socket.join_multicast_v4_n(group, &selector(interface))
 }
 
 pub(super) fn leave_v4(
@@ -98,7 +79,19 @@ pub(super) fn leave_v4(
     group: &Ipv4Addr,
     interface: &InterfaceAddress,
 ) -> io::Result<()> {
-    socket.leave_multicast_v4_n(group, &InterfaceIndexOrAddress::Index(interface.index))
+    socket.leave_multicast_v4_n(group, &selector(interface))
+}
+
+/// If the interfaces can't be listed, only the address may be known.
+fn selector(interface: &InterfaceAddress) -> InterfaceIndexOrAddress {
+    match (interface.index, interface.address) {
+        (0, IpAddr::V4(address)) => InterfaceIndexOrAddress::Address(address),
+        (index, _) => InterfaceIndexOrAddress::Index(index),
+    }
+}
+
+pub(crate) fn interface_index(name: &str) -> Option<u32> {
+    nix::net::if_::if_nametoindex(name).ok()
 }
 
 /// The limit is `igmp_max_memberships` for IPv4, and `optmem_max` for IPv6.
