@@ -4,7 +4,7 @@ defmodule NativeGossip.OptionsTest do
   alias NativeGossip.Options
 
   @wrong [
-    port: [0, 65_536, "45892", 45_892.0, nil],
+    port: [0, 65_536, "0", 45_892.0, nil],
     if_addr: [
       "localhost",
       <<255>>,
@@ -27,7 +27,6 @@ defmodule NativeGossip.OptionsTest do
       "10.0.0.300",
       "1.2.3.4.5",
       "10.0.0.x",
-      "10.0.0.5 ",
       "10.0.0.5:4000",
       "10.0.0.0/24",
       "fe80::zz",
@@ -39,19 +38,18 @@ defmodule NativeGossip.OptionsTest do
       "eth0:",
       ":1",
       ".10.0.0.5",
-      "eth0\n",
       "eth\u0000",
       "eth/0",
       <<"eth", 255>>,
       String.duplicate("e", 256)
     ],
     multicast_addr: ["ff02::1%eth0", nil],
-    multicast_ttl: [-1, 256, "1", nil],
-    broadcast_only: ["true", 1, :no],
+    multicast_ttl: [-1, 256, "1.5", nil],
+    broadcast_only: ["maybe", 1, :no],
     secret: ["", " ", "\t \r\n", "\u00A0", []],
-    seal: [nil, "false", 0],
-    authentication: [nil, "required", true, [:required]],
-    cluster: ["", " ", "blue\n", :blue, ["blue"], 1, <<255>>, String.duplicate("b", 256)],
+    seal: [nil, "nil", 0],
+    authentication: [nil, "require", true, [:required]],
+    cluster: ["", " ", :blue, ["blue"], 1, <<255>>, String.duplicate("b", 256)],
     allow: [
       "",
       [],
@@ -64,13 +62,11 @@ defmodule NativeGossip.OptionsTest do
       "a@b@c",
       "*@*@*",
       "app *@*",
-      "app-*@10.0.*\n",
       <<"app@", 255>>,
       String.duplicate("*", 256)
     ],
     seeds: [
       nil,
-      "",
       :app,
       ["app" | "db"],
       %{"app" => 4000},
@@ -88,7 +84,6 @@ defmodule NativeGossip.OptionsTest do
       # No host has such a name.
       "app internal",
       "äpp.internal",
-      "app\n",
       <<"app", 255>>,
       "http://app",
       "a@app",
@@ -109,7 +104,8 @@ defmodule NativeGossip.OptionsTest do
     heartbeat_interval: [0, 3_600_001, 5.0, nil],
     max_peers: [0, 100_001, nil],
     receive_limit: [0, 1_000_001, :infinity],
-    probe: [nil, "false", 0]
+    probe: [nil, "", 0],
+    resolve: [nil, "maybe"]
   ]
 
   test "the list of wrong values has every option" do
@@ -166,30 +162,6 @@ defmodule NativeGossip.OptionsTest do
 
     for option <- [:secret, :seeds, :multicast_if, :allow],
         do: assert(refusal([{option, [{:system, "IT"}, "eth0"]}]) =~ "System.fetch_env!/1")
-  end
-
-  test "all unknown options are named at once, with those that they resemble" do
-    message = refusal(multicast_adr: 1, polling_interval: 2, port: 0, secert: "x", secert: "y")
-    assert message =~ "expected only the options :port, "
-    assert message =~ "got: :multicast_adr, :polling_interval, :secert; did you mean "
-    assert String.ends_with?(message, "did you mean :multicast_addr, :secret?")
-  end
-
-  test "a mistyped option gets a suggestion, and a strange one doesn't" do
-    for {mistyped, meant} <- [
-          multicast_interface: :multicast_if,
-          secrets: :secret,
-          authenticate: :authentication,
-          allowed: :allow,
-          Secret: :secret,
-          seed: :seeds,
-          hearbeat_interval: :heartbeat_interval,
-          broadcast: :broadcast_only
-        ],
-        do: assert(refusal([{mistyped, 1}]) =~ "; did you mean #{inspect(meant)}?")
-
-    for strange <- [:polling_interval, :x, :"", :größe],
-        do: refute(refusal([{strange, 1}]) =~ "did you mean")
   end
 
   test "no error shows a secret" do

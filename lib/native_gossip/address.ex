@@ -50,6 +50,10 @@ defmodule NativeGossip.Address do
   @spec loopback?(:inet.ip_address()) :: boolean
   def loopback?(address), do: elem(address, 0) == 127 or address == {0, 0, 0, 0, 0, 0, 0, 1}
 
+  @spec multicast?(:inet.ip_address()) :: boolean
+  def multicast?({first, _, _, _}), do: first in 224..239
+  def multicast?(address), do: elem(address, 0) in 0xFF00..0xFFFF
+
   @spec link_local?(:inet.ip_address()) :: boolean
   def link_local?(address), do: elem(address, 0) in 0xFE80..0xFEBF
 

@@ -66,7 +66,8 @@ defmodule NativeGossip.Finding do
       level: level,
       nodes: Enum.map(nodes, &to_string/1),
       seen: Regex.replace(~r/{(\w+)}/, template, fn _, key -> fact(facts, key) end),
-      fix: Table.hint(code, os, facts[:code] || facts[:posix]) || fix,
+      fix:
+        Table.hint(code, os, facts[:code] || facts[:posix]) || Table.advice(code, facts) || fix,
       facts: facts
     }
   end
@@ -90,7 +91,7 @@ defmodule NativeGossip.Finding do
   defp format("others", nodes), do: Words.list(nodes, &Words.node_name/1)
   defp format("reason", reason), do: reason(reason)
   defp format(key, ms) when key in ["timeout_ms", "off_ms"], do: Words.span(ms)
-  defp format(key, term) when key in ["epmd_module", "other"], do: inspect(term)
+  defp format(key, term) when key in ["epmd_module", "other", "option"], do: inspect(term)
   defp format(key, list) when is_list(list), do: Words.list(list, &format(key, &1))
   defp format(_key, address) when is_tuple(address), do: Words.address(address)
   defp format(_key, %{} = interface), do: Words.interface(interface)

@@ -1,6 +1,6 @@
 defmodule NativeGossip.Options do
   alias NativeGossip.Address
-  alias NativeGossip.Options.{Rules, Type}
+  alias NativeGossip.Options.{Keys, Rules, Type}
 
   # Each heartbeat is sent to every seed: with 256 that is 100 packets a second from one node, and a whole cluster is
   # meant to send 200.
@@ -24,12 +24,12 @@ defmodule NativeGossip.Options do
       type: {:list, :interface, 64},
       default: nil,
       doc:
-        "interfaces on which to join the group and to send; `:all` for all that are up. By default it follows the route"
+        "interfaces on which to join the group and to send; `:all` for all that are up. By default they follow the route and the node's name"
     ],
     multicast_addr: [
       type: :address,
       default: {233, 252, 1, 32},
-      doc: "multicast group; with `broadcast_only`, an IPv4 broadcast address"
+      doc: "multicast group. Any other IPv4 address means broadcast"
     ],
     multicast_ttl: [
       type: {:integer, 0..255},
@@ -86,6 +86,12 @@ defmodule NativeGossip.Options do
         "hosts or broadcast addresses that get heartbeats in addition to the group, at `port` unless they have " <>
           "one of their own. Host names are resolved regularly"
     ],
+    resolve: [
+      type: {:one_of, [true, false]},
+      default: false,
+      doc:
+        "if a peer's host name doesn't resolve, dial the address that its heartbeats come from. Needs a secret"
+    ],
     heartbeat_interval: [
       type: {:integer, 1..3_600_000},
       default: 5_000,
@@ -121,8 +127,7 @@ defmodule NativeGossip.Options do
   """
 
   @derive {Inspect, except: [:secret]}
-  @enforce_keys Keyword.keys(@schema)
-  defstruct @enforce_keys
+  defstruct for {name, spec} <- @schema, do: {name, spec[:default]}
 
   @typedoc """
   Valid options with all defaults. All addresses are of the same family. `allow` is empty if all names are accepted.
@@ -140,14 +145,12 @@ defmodule NativeGossip.Options do
           cluster: String.t() | nil,
           allow: [String.t()],
           seeds: [{:inet.ip_address() | String.t(), :inet.port_number()}],
+          resolve: boolean,
           heartbeat_interval: pos_integer,
           max_peers: pos_integer,
           receive_limit: pos_integer,
           probe: boolean
         }
-
-  # From 0 to 1: how similar a mistyped name must be to the option that is suggested.
-  @similar 0.8
 
   @hidden "a value that isn't shown because it may contain a secret"
 
@@ -168,19 +171,18 @@ defmodule NativeGossip.Options do
   @doc """
   Validates the `config` of a topology and fills in the defaults.
 
-  Raises `ArgumentError` if an option is unknown or wrong. The message says what was given and what was expected, and
-  never shows a secret.
+  Raises `ArgumentError` if a value is wrong, or if a key is a near miss of an option that protects the cluster. The
+  message says what was given and what was expected, and never shows a secret.
   """
   @spec validate!(keyword, topology :: atom) :: t
   def validate!(config, topology) do
     unless Keyword.keyword?(config), do: refuse!(topology, "config", "a keyword list", @hidden)
 
-    known = Keyword.keys(@schema)
-    unknown = Enum.uniq(Keyword.keys(config)) -- known
+    with {key, option} <- Keys.near_miss(config, names()) do
+      given =
+        "#{inspect(key)}; did you mean #{inspect(option)}? Without it, the cluster is less protected"
 
-    if unknown != [] do
-      given = list(unknown) <> suggestion(unknown)
-      refuse!(topology, "config", "only the options #{list(known)}", given)
+      refuse!(topology, "config", "a known option", given)
     end
 
     values = for {name, spec} <- @schema, do: {name, value!(config, name, spec, topology)}
@@ -202,11 +204,16 @@ defmodule NativeGossip.Options do
   def heartbeat_form(%__MODULE__{}), do: :sealed
 
   @doc false
+  @spec names() :: [atom]
+  def names, do: Keyword.keys(@schema)
+
+  @doc false
   @spec max_seeds() :: 256
   def max_seeds, do: @max_seeds
 
   defp value!(config, name, spec, topology) do
-    given = Keyword.get(config, name, spec[:default])
+    typed = Keyword.get(config, name, spec[:default])
+    given = Type.clean(spec[:type], typed)
 
     # So nil is only valid if it is the default.
     parsed = if given === spec[:default], do: {:ok, given}, else: Type.parse(spec[:type], given)
@@ -216,7 +223,7 @@ defmodule NativeGossip.Options do
         value
 
       {:error, wrong} ->
-        shown = shown(name, wrong) <> advice(wrong)
+        shown = shown(name, if(wrong === given, do: typed, else: wrong)) <> advice(wrong)
         refuse!(topology, "option #{inspect(name)}", Type.expected(spec[:type]), shown)
     end
   end
@@ -229,7 +236,8 @@ defmodule NativeGossip.Options do
       options
       | if_addr: if(config[:if_addr], do: options.if_addr, else: any_address),
         multicast_if: if(:all in interfaces, do: :all, else: options.multicast_if),
-        broadcast_only: options.broadcast_only == true,
+        broadcast_only:
+          options.broadcast_only == true or not Address.multicast?(options.multicast_addr),
         secret: List.wrap(options.secret),
         allow: List.wrap(options.allow),
         seeds: for({host, port} <- options.seeds, do: {host, port || options.port})
@@ -248,20 +256,6 @@ defmodule NativeGossip.Options do
       do: "; this is a charlist: write a string, in double quotes",
       else: ""
   end
-
-  defp suggestion(unknown) do
-    similar =
-      for name <- unknown,
-          similarity = &String.jaro_distance("#{name}", "#{&1}"),
-          known = @schema |> Keyword.keys() |> Enum.max_by(similarity),
-          similarity.(known) >= @similar,
-          uniq: true,
-          do: known
-
-    if similar == [], do: "", else: "; did you mean #{list(similar)}?"
-  end
-
-  defp list(names), do: Enum.map_join(names, ", ", &inspect/1)
 
   @spec refuse!(atom, String.t(), String.t(), String.t()) :: no_return
   defp refuse!(topology, what, expected, given) do

@@ -3,7 +3,7 @@ defmodule NativeGossip.Upgrade do
   # The steps of a hot upgrade. A NIF library only loads once the old one is gone, so each strategy is stopped in its
   # supervisor and started again. Connections between nodes belong to Erlang and stay open.
 
-  alias NativeGossip.Native
+  alias NativeGossip.{Epmd, Native}
   alias NativeGossip.Topology.{Directory, Loop}
 
   # The key of a list of `{supervisor, child_id}`. Another version of this module reads it, so keep the format.
@@ -41,6 +41,8 @@ defmodule NativeGossip.Upgrade do
     children = children(Directory.all())
     :persistent_term.put(@stopped, Enum.uniq(:persistent_term.get(@stopped, []) ++ children))
     for {supervisor, id} <- children, do: :ok = Supervisor.terminate_child(supervisor, id)
+    # The other version may not have the module.
+    :ok = Epmd.uninstall()
     await_closed(System.monotonic_time(:millisecond) + @loops_timeout)
   end
 

@@ -22,16 +22,13 @@ defmodule NativeGossip.Options.RulesTest do
     end
   end
 
-  test "multicast_addr must be a multicast address, or with broadcast_only an IPv4 address" do
+  test "multicast_addr is a group, or an IPv4 address to broadcast to" do
     for config <- [
-          [multicast_addr: "10.0.0.255"],
-          [multicast_addr: {255, 255, 255, 255}],
           [multicast_addr: "fd00::1"],
           [multicast_addr: "e0::1"],
           [multicast_addr: "ff02::1", broadcast_only: true]
         ],
-        do:
-          assert(refusal(config) =~ ~r/option :multicast_addr .+ broadcast_only: true .+, got: /)
+        do: assert(refusal(config) =~ ~r/option :multicast_addr .+ broadcast_only, got: /)
 
     for address <- ["10.0.0.255", "255.255.255.255"],
         do: assert(warnings(broadcast_only: true, multicast_addr: address) == [])

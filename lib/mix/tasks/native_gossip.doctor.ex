@@ -74,7 +74,6 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
   defp config(flags) do
     for {name, type} <- @config, Keyword.has_key?(flags, name) do
       case Keyword.get_values(flags, name) do
-        ["all"] when name == :multicast_if -> {name, :all}
         values when type == :keep -> {name, values}
         [value] -> {name, value}
       end

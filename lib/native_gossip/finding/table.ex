@@ -85,10 +85,10 @@ defmodule NativeGossip.Finding.Table do
      "the topology's connect or list_nodes function crashed: {reason}",
      "Correct the option, or leave it out to use the default"},
     {:name_unresolved, :warning, "this host can't resolve {host}: {reason}",
-     "Add it to the DNS or to /etc/hosts, or name the node by its address, like app@10.0.0.5"},
+     "Give all nodes a secret and the option resolve: true, or add the host to the DNS or to /etc/hosts"},
     {:name_loopback, :warning,
      "its heartbeats come from {heard_from}, but its name leads to the loopback, and {obstacle}",
-     "Correct /etc/hosts on this host, or name the node by an address that other hosts can reach"},
+     "Correct /etc/hosts on this host, set resolve: true with a secret, or name the node by an address that other hosts can reach"},
     {:name_elsewhere, :warning,
      "its heartbeats come from {heard_from}, but its name leads to {address}, and {obstacle}",
      "If these are two different hosts, correct the node's name, the DNS or /etc/hosts"},
@@ -208,8 +208,12 @@ defmodule NativeGossip.Finding.Table do
     {:seeds_cut, :warning,
      "the seeds have more than {max} addresses, and the rest get no heartbeats",
      "List fewer hosts, or a broadcast address"},
+    {:unknown_option, :warning, "the option {option} is unknown, and has no effect", "Remove it"},
+    {:repeated_option, :warning,
+     "the option {option} is given more than once, and the first value counts",
+     "Remove the others"},
     {:bound_to_one_address, :warning,
-     "the socket is bound to {address}, so it receives no multicast",
+     "the socket is bound to {address}, so it receives no multicast or broadcasts",
      "Remove if_addr, and choose the interface with multicast_if"},
     {:broadcast_to_group, :warning, "broadcast_only is set, but {group} is a multicast group",
      "Set multicast_addr to the network's broadcast address"},
@@ -258,6 +262,26 @@ defmodule NativeGossip.Finding.Table do
 
     "| code | level | what was seen | what to do |\n|---|---|---|---|\n#{lines}"
   end
+
+  @doc "More specific advice than the row's, for some facts."
+  @spec advice(code :: atom, facts :: map) :: String.t() | nil
+  def advice(:unknown_option, %{suggestion: option}) when option != nil,
+    do: "Did you mean #{inspect(option)}?"
+
+  def advice(code, %{resolver: :erl_epmd}) when code in [:name_unresolved, :name_loopback],
+    do:
+      "For the option resolve, this VM needs the flag -epmd_module Elixir.NativeGossip.Epmd, in a release in rel/vm.args.eex"
+
+  def advice(:name_unresolved, %{resolver: NativeGossip.Epmd}) do
+    "Add the host to the DNS or to /etc/hosts. The option resolve only helps if the node's own heartbeats " <>
+      "arrive here, signed by this version and without NAT"
+  end
+
+  def advice(:name_unresolved, %{resolver: module}) when module != nil,
+    do:
+      "For the option resolve, #{inspect(module)} has to delegate address_please/3 to NativeGossip.Epmd"
+
+  def advice(_code, _facts), do: nil
 
   @doc "More specific advice than the row's, for an OS and its error number."
   @spec hint(code :: atom, os :: atom, errno :: term) :: String.t() | nil

@@ -21,19 +21,17 @@ defmodule NativeGossip.Options.Rules do
     do: needs_secret(:authentication, ":required")
 
   defp missing_secret(%{secret: [], seal: false}), do: needs_secret(:seal, "false")
+  defp missing_secret(%{secret: [], resolve: true}), do: needs_secret(:resolve, "true")
   defp missing_secret(_options), do: nil
 
   defp needs_secret(name, given),
     do: {name, "a secret as well: set option secret, or leave #{name} out", given}
 
   defp wrong_target(%{multicast_addr: target, broadcast_only: broadcast_only}) do
-    valid? = if broadcast_only, do: Address.family(target) == :inet, else: multicast?(target)
+    expected = "an IPv4 address, or an IPv6 multicast address (ff00::/8) without broadcast_only"
 
-    expected =
-      "a multicast address (224.0.0.0 to 239.255.255.255, or ff00::/8), " <>
-        "or broadcast_only: true and an IPv4 broadcast address"
-
-    unless valid?, do: {:multicast_addr, expected, text(target)}
+    if broadcast_only and Address.family(target) == :inet6,
+      do: {:multicast_addr, expected, text(target)}
   end
 
   # A topology has one socket, which speaks one family. Link-local addresses need a zone, for which an address has no
@@ -63,8 +61,9 @@ defmodule NativeGossip.Options.Rules do
   @doc "Warnings about valid options. `config` is what the user gave."
   @spec warnings(Options.t(), config :: keyword, {family :: atom, name :: atom}) :: [Events.t()]
   def warnings(options, config, os \\ :os.type()) do
-    for {warning, true} <- secret_warnings(options, config) ++ network_warnings(options, os),
-        do: {:option_warning, warning}
+    checks = secret_warnings(options, config) ++ network_warnings(options) ++ bound(options, os)
+    warnings = for {warning, true} <- checks, do: warning
+    Enum.map(Options.Keys.warnings(config, Options.names()) ++ warnings, &{:option_warning, &1})
   end
 
   defp secret_warnings(%{secret: secrets}, config) do
@@ -82,21 +81,20 @@ defmodule NativeGossip.Options.Rules do
     ]
   end
 
-  defp network_warnings(%{broadcast_only: true, multicast_addr: target} = options, _os) do
+  defp network_warnings(%{broadcast_only: true, multicast_addr: target} = options) do
     [
-      {%{warning: :broadcast_to_group, group: target}, multicast?(target)},
+      {%{warning: :broadcast_to_group, group: target}, Address.multicast?(target)},
       {%{warning: :unused_interfaces}, options.multicast_if != nil}
     ]
   end
 
-  # Only Windows delivers multicast to a socket that is bound to an address of the host.
-  defp network_warnings(%{if_addr: bound, multicast_addr: group}, {os, _}) do
+  defp network_warnings(_options), do: []
+
+  # Only Windows delivers multicast and broadcasts to a socket that is bound to an address of the host.
+  defp bound(%{if_addr: bound, multicast_addr: group}, {os, _}) do
     receives? = bound in [Address.unspecified(Address.family(group)), group]
     [{%{warning: :bound_to_one_address, address: bound}, os == :unix and not receives?}]
   end
-
-  defp multicast?({first, _, _, _}), do: first in 224..239
-  defp multicast?(address), do: elem(address, 0) in 0xFF00..0xFFFF
 
   defp text(address), do: NativeGossip.Words.address(address)
 end

@@ -15,6 +15,8 @@ defmodule NativeGossip.Options.Type do
           | :secret
           | :seed
 
+  @synonyms %{true => ~w(1 yes on), false => ~w(0 no off)}
+
   @doc "What the type takes, for error messages and for the table of options."
   @spec expected(t) :: String.t()
   def expected({:integer, first..last//_}), do: "an integer from #{first} to #{last}"
@@ -22,12 +24,46 @@ defmodule NativeGossip.Options.Type do
   def expected({:list, type, max}), do: "#{expected(type)} (or a list of 1 to #{max})"
   def expected(:address), do: "an IPv4 or IPv6 address, as a tuple or a string without a %zone"
   def expected(:interface), do: "the name or an address of a network interface, or :all"
-  def expected(:label), do: "a string of 1 to 255 bytes without white space at its ends"
+  def expected(:label), do: "a string of 1 to 255 bytes"
   def expected(:pattern), do: "a pattern for whole node names, for example \"app@10.0.*\""
   def expected(:secret), do: "a string that isn't blank"
 
   def expected(:seed),
     do: "an address, a host name, \"host:port\", \"[IPv6]:port\" or {host, port}"
+
+  @doc ~S"""
+  Turns text, as an environment variable has it, into the value that it stands for. Other terms and secrets stay as they are.
+
+      iex> NativeGossip.Options.Type.clean({:list, :interface, 8}, "eth0, all\n")
+      ["eth0", :all]
+  """
+  @spec clean(t, given :: term) :: term
+  def clean({:list, :secret, _max}, given), do: given
+
+  def clean({:list, type, _max}, given) do
+    if is_binary(given) or list?(given),
+      do: for(item <- List.wrap(given), part <- split(item), do: clean(type, part)),
+      else: given
+  end
+
+  def clean(type, text) when is_binary(text), do: from_text(type, String.trim(text))
+  def clean(_type, given), do: given
+
+  defp split(text) when is_binary(text),
+    do: text |> String.split([",", "\n"]) |> Enum.reject(&(String.trim(&1) == ""))
+
+  defp split(other), do: [other]
+
+  defp from_text({:integer, _range}, text),
+    do: if(text =~ ~r/\A\d{1,9}\z/, do: String.to_integer(text), else: text)
+
+  defp from_text({:one_of, atoms}, text) do
+    word = text |> String.downcase() |> String.trim_leading(":")
+    Enum.find(atoms, text, &(word in ["#{&1}" | Map.get(@synonyms, &1, [])]))
+  end
+
+  defp from_text(:interface, all) when all in ["all", ":all"], do: :all
+  defp from_text(_type, text), do: text
 
   @doc """
   Parses a value. An error has the part that is wrong: the value, or an element of it if it is a list.
@@ -128,7 +164,6 @@ defmodule NativeGossip.Options.Type do
   end
 
   defp text?(given) do
-    is_binary(given) and String.valid?(given) and byte_size(given) in 1..255 and
-      String.trim(given) == given
+    is_binary(given) and String.valid?(given) and byte_size(given) in 1..255
   end
 end

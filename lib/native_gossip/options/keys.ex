@@ -1,0 +1,46 @@
+defmodule NativeGossip.Options.Keys do
+  @moduledoc false
+  # Unknown and repeated keys. The stock strategy ignores them, so many configs have some.
+
+  # From 0 to 1: how similar a mistyped name must be to the option that is suggested.
+  @similar 0.8
+
+  @protective [:secret, :authentication, :allow, :cluster, :seal]
+
+  @doc "The first unknown key that was probably meant to protect the cluster, with the option that it misses."
+  @spec near_miss(keyword, known :: [atom]) :: {key :: atom, option :: atom} | nil
+  def near_miss(config, known) do
+    Enum.find(unknown(config, known), fn {_key, option} ->
+      option in @protective and config[option] == nil
+    end)
+  end
+
+  @doc "The fields of one warning for each unknown or repeated key."
+  @spec warnings(keyword, known :: [atom]) :: [map]
+  def warnings(config, known) do
+    unknown =
+      for {key, option} <- unknown(config, known),
+          do: %{warning: :unknown_option, option: key, suggestion: option}
+
+    repeated = Enum.filter(known, &match?([_, _ | _], Keyword.get_values(config, &1)))
+    unknown ++ Enum.map(repeated, &%{warning: :repeated_option, option: &1})
+  end
+
+  defp unknown(config, known),
+    do: for(key <- Enum.uniq(Keyword.keys(config)) -- known, do: {key, closest(key, known)})
+
+  # Finds typing errors, and other wordings such as `auth` or `gossip_secret`.
+  defp closest(key, known) do
+    key = String.downcase("#{key}")
+    similarity = &String.jaro_distance(key, "#{&1}")
+    best = Enum.max_by(known, similarity)
+
+    cond do
+      similarity.(best) >= @similar -> best
+      String.ends_with?(key, ["secret", "password"]) -> :secret
+      String.starts_with?(key, "allowed") -> :allow
+      key == "auth" -> :authentication
+      true -> nil
+    end
+  end
+end

@@ -1,0 +1,98 @@
+defmodule NativeGossip.Network.ResolveTest do
+  @moduledoc "Nodes whose host names no DNS knows."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
+  alias NativeGossip.Test.Lan
+  alias NativeGossip.Test.Network.{Filter, Host}
+
+  @config [secret: "the secret of this test", authentication: :required, resolve: true]
+  @needs_flag? Version.compare(
+                 "#{Application.spec(:kernel, :vsn)}.0"
+                 |> String.split(".")
+                 |> Enum.take(3)
+                 |> Enum.join("."),
+                 "10.2.0"
+               ) == :lt
+  @flag if @needs_flag?, do: ~w(-epmd_module Elixir.NativeGossip.Epmd), else: []
+
+  defp start(host, args \\ @flag, config \\ @config) do
+    beam = Lan.beam(%{host | address: "room#{host.number}"}, name: "app", args: args)
+    Lan.join(beam, config)
+    beam
+  end
+
+  defp address(beam, host),
+    do: Beam.call(beam, NativeGossip.Epmd, :address_please, [~c"app", host, :inet])
+
+  defp await_fix(beam) do
+    findings = fn -> Beam.call(beam, NativeGossip, :status, [:lan]).findings end
+    [finding] = Await.until("it is named", findings, &match?([%{code: :name_unresolved}], &1))
+    finding.fix
+  end
+
+  test "they connect, follow a new address, and change no other lookup", %{network: network} do
+    [_, _, third] = hosts = Enum.map(1..3, &Lan.host(network, &1))
+    [one | _] = beams = Enum.map(hosts, &start/1)
+    Mesh.await(beams)
+    assert {:error, _} = Beam.call(one, :inet, :getaddr, [~c"room2", :inet])
+    assert {:error, _} = address(one, ~c"room9")
+    assert Lan.doctor(one).findings == []
+
+    Namespace.ip(third.enter, ["addr flush dev eth0", "addr add 10.77.0.33/24 dev eth0"])
+    Await.until("it moved", fn -> address(one, ~c"room3") end, &(&1 == {:ok, {10, 77, 0, 33}}))
+  end
+
+  test "they connect over IPv6 and without epmd", %{network: network} do
+    config = [multicast_addr: "ff02::4747"] ++ @config
+    hosts = Enum.map(1..2, &Lan.host(network, &1, family: :inet6))
+    Mesh.await(Enum.map(hosts, &start(&1, ~w(-erl_epmd_port 6789) ++ @flag, config)))
+  end
+
+  @tag :tmp_dir
+  test "the DNS counts, unless it leads to the loopback", %{network: network, tmp_dir: folder} do
+    file = Path.join(folder, "hosts")
+    File.write!(file, "127.0.1.1 room2\n10.77.0.99 room3\n")
+    one = start(Host.with_hosts_file(Lan.host(network, 1), file))
+    Enum.each(2..3, &start(Lan.host(network, &1)))
+    peers = fn -> Beam.call(one, NativeGossip, :peers, [:lan]) end
+    Await.until("both are heard", peers, &(length(&1) == 2))
+
+    assert address(one, ~c"room2") == {:ok, {10, 77, 0, 2}}
+    assert address(one, ~c"room3") == {:ok, {10, 77, 0, 99}}
+  end
+
+  test "a heartbeat that is replayed from another address redirects nothing", context do
+    [here, there, elsewhere] = Enum.map(1..3, &Lan.host(context.network, &1))
+    [one, _other] = beams = [start(here), start(there)]
+    Mesh.await(beams)
+    assert address(one, ~c"room2") == {:ok, {10, 77, 0, 2}}
+
+    # Only the copies arrive, so each of them is new.
+    Filter.drop_udp_of(here, there, 45_892)
+
+    relay = """
+    spawn(fn ->
+      {:ok, socket} = :gen_udp.open(45_892, add_membership: {{233, 252, 1, 32}, {10, 77, 0, 3}})
+
+      for _ <- Stream.cycle([1]) do
+        receive do
+          {:udp, _, {10, 77, 0, 2}, _, packet} -> :gen_udp.send(socket, {10, 77, 0, 1}, 45_892, packet)
+        end
+      end
+    end)
+    """
+
+    Beam.call(Lan.beam(elsewhere), Code, :eval_string, [relay])
+    peers = fn -> Beam.call(one, NativeGossip, :peers, [:lan]) end
+    Await.until("a copy is accepted", peers, &match?([%{address: {10, 77, 0, 3}}], &1))
+    assert address(one, ~c"room2") == {:ok, {10, 77, 0, 2}}
+  end
+
+  test "the finding names the option, or the flag if another module is set", %{network: network} do
+    without = start(Lan.host(network, 1), [], Keyword.delete(@config, :resolve))
+    own_module = start(Lan.host(network, 2), ~w(-epmd_module erl_epmd))
+    assert await_fix(without) =~ "resolve: true"
+    assert await_fix(own_module) =~ "-epmd_module Elixir.NativeGossip.Epmd"
+  end
+end

@@ -1,0 +1,71 @@
+defmodule NativeGossip.Options.AsTypedTest do
+  @moduledoc "Configs as people really have them."
+  use ExUnit.Case, async: true
+
+  alias NativeGossip.{Events, Options}
+
+  @secret [secret: "the secret of this test"]
+
+  defp warnings(config) do
+    for {name, fields} <- Options.Rules.warnings(Options.validate!(config, :lan), config),
+        do: Events.sentence(name, fields)
+  end
+
+  test "a value from an environment variable works like a clean one" do
+    for {option, text, clean} <- [
+          {:port, "45893\n", 45_893},
+          {:broadcast_only, "true", true},
+          {:broadcast_only, "FALSE\r\n", false},
+          {:resolve, "1", true},
+          {:authentication, "required", :required},
+          {:authentication, ":required", :required},
+          {:multicast_if, "all\n", :all},
+          {:multicast_if, "eth0, eth1,", ["eth0", "eth1"]},
+          {:multicast_addr, " 230.1.1.251\n", {230, 1, 1, 251}},
+          {:cluster, "blue\n", "blue"},
+          {:allow, "a@*,b@*\n", ["a@*", "b@*"]},
+          {:seeds, "10.0.0.1, db:4000\napp\n", ["10.0.0.1", {"db", 4000}, "app"]},
+          {:seeds, "", []}
+        ] do
+      assert Options.validate!([{option, text} | @secret], :lan) ==
+               Options.validate!([{option, clean} | @secret], :lan)
+    end
+  end
+
+  test "a secret is never split or trimmed" do
+    assert Options.validate!([secret: "one, two\n"], :lan).secret == ["one, two\n"]
+  end
+
+  test "an empty variable doesn't lift a restriction" do
+    for option <- [:allow, :multicast_if, :cluster, :authentication, :secret],
+        text <- ["", "\n"] do
+      assert_raise ArgumentError, ~r/option :#{option}/, fn -> warnings([{option, text}]) end
+    end
+  end
+
+  test "an unknown or repeated key gets one warning" do
+    assert [hosts, typo, twice] =
+             warnings(hosts: [], hosts: [], if_address: "x", port: 1, port: 2)
+
+    assert hosts =~ "[unknown_option] the option :hosts" and not (hosts =~ "Did you mean")
+    assert typo =~ "Did you mean :if_addr?"
+    assert twice =~ "[repeated_option] the option :port"
+  end
+
+  test "the options of other strategies don't stop the start" do
+    for key <- ~w(service selector mode query timeout polling_interval multicast_loop namespace)a,
+        do: assert([_] = warnings([{key, 1}]))
+  end
+
+  test "a near miss of a protective option stops the start, and its value isn't shown" do
+    for key <-
+          ~w(secrets secert SECRET gossip_secret auth authentification alow allowed_nodes clustr)a do
+      error = assert_raise ArgumentError, ~r/did you mean/, fn -> warnings([{key, "hunter2"}]) end
+      refute error.message =~ "hunter2"
+    end
+  end
+
+  test "resolve needs a secret" do
+    assert_raise ArgumentError, ~r/:resolve .* a secret/, fn -> warnings(resolve: true) end
+  end
+end
