@@ -9,7 +9,8 @@ defmodule NativeGossip do
   `topologies/0` instead. Except for `await/2`, they raise `ArgumentError` if the topology isn't running.
   """
 
-  alias NativeGossip.{Await, ClusterMap, Events, Native, Peer, Snapshot, Status}
+  alias NativeGossip.{Await, ClusterMap, Events, Native, Peer, Status}
+  alias NativeGossip.Diagnosis.Snapshot
   alias NativeGossip.Topology.Directory
 
   @typedoc "The name of a topology in the libcluster config."

@@ -13,7 +13,8 @@ defmodule NativeGossip.SurfaceTest do
   """
   use ExUnit.Case
 
-  alias NativeGossip.{ClusterMap, Doctor, Json, Options, Peer, Status, Telemetry}
+  alias NativeGossip.{ClusterMap, Doctor, Options, Peer, Status, Telemetry}
+  alias NativeGossip.Output.Json
   alias NativeGossip.Dev.{Await, FreePort}
   alias NativeGossip.Test.{Answers, Topology}
 

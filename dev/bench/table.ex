@@ -6,7 +6,7 @@ defmodule NativeGossip.Bench.Table do
   median and all of them.
   """
   alias NativeGossip.Bench.Machine
-  alias NativeGossip.Json
+  alias NativeGossip.Output.Json
 
   @enforce_keys [:name, :title, :columns, :rows]
   defstruct [:name, :title, :columns, :rows, :note, :command]

@@ -2,13 +2,17 @@ defmodule NativeGossip.Application do
   @moduledoc false
   use Application
 
-  alias NativeGossip.Log
+  alias NativeGossip.Output.Log
 
   @impl true
   def start(_type, _args) do
     :ok = Log.attach()
     _ = Log.add_filter()
-    Supervisor.start_link([NativeGossip.Witness], strategy: :one_for_one, name: __MODULE__)
+
+    Supervisor.start_link([NativeGossip.Diagnosis.Witness],
+      strategy: :one_for_one,
+      name: __MODULE__
+    )
   end
 
   # Another version that is started in its place may have other events.

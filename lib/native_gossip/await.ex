@@ -21,7 +21,8 @@ defmodule NativeGossip.Await do
   An invalid option raises `ArgumentError`. To wait in your own code, call `NativeGossip.await/2`.
   """
 
-  alias NativeGossip.{Arguments, Events, Native}
+  alias NativeGossip.{Events, Native}
+  alias NativeGossip.Options.Arguments
   alias NativeGossip.Topology.Directory
 
   @type nodes :: non_neg_integer | [node]

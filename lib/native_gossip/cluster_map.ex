@@ -21,8 +21,10 @@ defmodule NativeGossip.ClusterMap do
   | `findings` | the findings of all nodes, and those that only a comparison shows: see `t:finding/0` |
   """
 
-  alias NativeGossip.{Arguments, Diagnosis, Json}
   alias NativeGossip.ClusterMap.{Answer, Findings, Html, Survey, Text}
+  alias NativeGossip.Diagnosis.Rules
+  alias NativeGossip.Options.Arguments
+  alias NativeGossip.Output.Json
 
   @enforce_keys [:topology, :node, :at, :timeout_ms, :nodes]
   defstruct @enforce_keys ++ [findings: []]
@@ -97,8 +99,7 @@ defmodule NativeGossip.ClusterMap do
   defp others(answers, unasked) do
     links = for {_, answer} <- answers, link <- answer.hears, do: {link, answer.interval_ms}
 
-    heard =
-      for {link, interval} <- links, Diagnosis.recent?(link.heard_ms, interval), do: link.name
+    heard = for {link, interval} <- links, Rules.recent?(link.heard_ms, interval), do: link.name
 
     connected = Enum.flat_map(answers, fn {_, answer} -> answer.connected end)
 
@@ -121,7 +122,7 @@ defmodule NativeGossip.ClusterMap do
         %{
           node
           | status: :no_topology,
-            reason: "it runs #{NativeGossip.Words.list(answer.topologies)}"
+            reason: "it runs #{NativeGossip.Output.Words.list(answer.topologies)}"
         }
 
       true ->

@@ -2,7 +2,7 @@
 
 defmodule NativeGossip.Probe.Cause do
   @moduledoc false
-  alias NativeGossip.Finding.Table
+  alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Probe
 
   @deprecated "See the codes of NativeGossip.Finding"
@@ -36,7 +36,7 @@ end
 
 defmodule NativeGossip.Doctor.Kind do
   @moduledoc false
-  alias NativeGossip.Finding.Table
+  alias NativeGossip.Diagnosis.Table
 
   # Each kind, what it expects, and the codes that it covers.
   @kinds [
@@ -93,7 +93,7 @@ defmodule NativeGossip.Doctor.Finding do
   defstruct [:code, :level, :nodes, :seen, :fix, :facts, :kind, :cause, :expected, :remedy]
 
   @without_cause [:no_echo, :no_multicast, :name_shared, :clock] ++
-                   NativeGossip.Finding.Table.codes(:network)
+                   NativeGossip.Diagnosis.Table.codes(:network)
 
   @spec from(NativeGossip.Finding.t()) :: struct
   def from(%{code: code} = finding) do

@@ -13,9 +13,11 @@ defmodule NativeGossip.Doctor do
   """
 
   alias Cluster.Strategy.State
-  alias NativeGossip.{Arguments, Options, Words}
-  alias NativeGossip.Topology.Directory
+  alias NativeGossip.Options
   alias NativeGossip.Doctor.{Examination, Report}
+  alias NativeGossip.Options.Arguments
+  alias NativeGossip.Output.Words
+  alias NativeGossip.Topology.Directory
 
   @type option ::
           {:topology, atom}

@@ -13,7 +13,8 @@ defmodule NativeGossip.Epmd do
   An epmd module of your own is never replaced. It can delegate `address_please/3` to this one.
   """
 
-  alias NativeGossip.{Address, Native}
+  alias NativeGossip.Native
+  alias NativeGossip.Options.Address
   alias NativeGossip.Topology.{Directory, Distribution, Loop}
 
   # A dead name server takes longer than Erlang waits for a connection.

@@ -1,6 +1,6 @@
 defmodule NativeGossip.Finding do
-  alias NativeGossip.Finding.Table
-  alias NativeGossip.Words
+  alias NativeGossip.Diagnosis.Table
+  alias NativeGossip.Output.Words
 
   @moduledoc """
   A problem that was observed, and what to do about it.

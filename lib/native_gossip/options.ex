@@ -1,6 +1,5 @@
 defmodule NativeGossip.Options do
-  alias NativeGossip.Address
-  alias NativeGossip.Options.{Keys, Rules, Type}
+  alias NativeGossip.Options.{Address, Keys, Rules, Type}
 
   # Each heartbeat is sent to every seed: with 256 that is 100 packets a second from one node, and a whole cluster is
   # meant to send 200.

@@ -23,9 +23,10 @@ defmodule NativeGossip.Peer do
   The last three rows are nil if the peer doesn't sign.
   """
 
-  import NativeGossip.Words
+  import NativeGossip.Output.Words
 
-  alias NativeGossip.{Json, Probe}
+  alias NativeGossip.Probe
+  alias NativeGossip.Output.Json
 
   @enforce_keys [
     :name,

@@ -20,9 +20,11 @@ defmodule NativeGossip.Status do
   | `faults` | the raw data behind findings about the socket, interfaces and seeds |
   """
 
-  import NativeGossip.Words
+  import NativeGossip.Output.Words
 
-  alias NativeGossip.{Diagnosis, Finding, Json, Options, Peer, Probe}
+  alias NativeGossip.{Finding, Options, Peer, Probe}
+  alias NativeGossip.Diagnosis.Rules
+  alias NativeGossip.Output.Json
 
   @fields [
     :topology,
@@ -104,7 +106,7 @@ defmodule NativeGossip.Status do
     status = struct!(__MODULE__, Enum.into([topology: topology] ++ maps, fields))
     hidden = Enum.map(Node.list(:hidden), &Atom.to_string/1)
     peers = Enum.map(facts.peers, &Peer.new(&1, probes[&1.name], &1.name in hidden))
-    {%{status | findings: Diagnosis.of_topology(status, peers, probes, facts.warnings)}, peers}
+    {%{status | findings: Rules.of_topology(status, peers, probes, facts.warnings)}, peers}
   end
 
   @doc """

@@ -1,5 +1,7 @@
 defmodule NativeGossip.Telemetry do
-  alias NativeGossip.{Diagnosis, Events, Log, Snapshot}
+  alias NativeGossip.Events
+  alias NativeGossip.Diagnosis.{Rules, Snapshot}
+  alias NativeGossip.Output.Log
   alias NativeGossip.Topology.Directory
 
   rows =
@@ -76,7 +78,7 @@ defmodule NativeGossip.Telemetry do
   end
 
   defp measure(status, peers) do
-    heard = Enum.filter(peers, &Diagnosis.recent?(&1.heard_ms, status.interval_ms))
+    heard = Enum.filter(peers, &Rules.recent?(&1.heard_ms, status.interval_ms))
 
     %{
       connected_peers: Enum.count(peers, &(&1.state in [:connected, :leaving])),

@@ -4,7 +4,8 @@ defmodule NativeGossip.RunningNodeTest do
 
   import NativeGossip.Test.Lan, only: [lines: 2]
 
-  alias NativeGossip.{Native, Prober, Strategy}
+  alias NativeGossip.{Native, Strategy}
+  alias NativeGossip.Diagnosis.Prober
   alias NativeGossip.Topology.Seeds
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
 

@@ -22,8 +22,9 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
   """
   use Mix.Task
 
-  alias NativeGossip.{Arguments, Doctor}
+  alias NativeGossip.Doctor
   alias NativeGossip.Doctor.Report
+  alias NativeGossip.Options.Arguments
 
   @options [seconds: :integer, probe: :boolean, to: :string, answer: :boolean]
 

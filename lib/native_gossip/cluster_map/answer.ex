@@ -3,7 +3,9 @@ defmodule NativeGossip.ClusterMap.Answer do
   # One node's contribution to a map. Other versions call `give/1` and read its result, so it contains only maps, lists,
   # strings and numbers. A reader ignores unknown keys, and treats a value of the wrong type as missing.
 
-  alias NativeGossip.{Diagnosis, Finding, Peer, Snapshot, Status, Words}
+  alias NativeGossip.{Peer, Status}
+  alias NativeGossip.Diagnosis.{Rules, Snapshot, Table}
+  alias NativeGossip.Output.Words
   alias NativeGossip.Topology.Directory
 
   # The asking node holds the answers of the whole cluster in memory.
@@ -43,7 +45,7 @@ defmodule NativeGossip.ClusterMap.Answer do
     findings: {:optional, {:list, @finding}}
   ]
 
-  @codes Map.new(Finding.Table.codes(:all), &{"#{&1}", &1})
+  @codes Map.new(Table.codes(:all), &{"#{&1}", &1})
 
   @spec give(topology :: term) :: map
   def give(topology) do
@@ -74,7 +76,7 @@ defmodule NativeGossip.ClusterMap.Answer do
 
   defp refused(status) do
     for {cause, last} <- Enum.sort(status.last_refused),
-        cause != :doctor and Diagnosis.recent?(last.ms, status.interval_ms),
+        cause != :doctor and Rules.recent?(last.ms, status.interval_ms),
         do: Status.refusal({cause, last}, status)
   end
 

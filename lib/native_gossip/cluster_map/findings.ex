@@ -2,7 +2,9 @@ defmodule NativeGossip.ClusterMap.Findings do
   @moduledoc false
   # Compares what the nodes of a map hear, and merges the findings that they report themselves.
 
-  alias NativeGossip.{ClusterMap, Diagnosis, Finding, Words}
+  alias NativeGossip.{ClusterMap, Finding}
+  alias NativeGossip.Diagnosis.{Rules, Table}
+  alias NativeGossip.Output.Words
 
   @leaving ["leaving", "left"]
 
@@ -41,7 +43,7 @@ defmodule NativeGossip.ClusterMap.Findings do
     MapSet.difference(all, MapSet.new(leaving, & &1.name))
   end
 
-  defp hears?(node, name), do: Diagnosis.recent?(node.hears[name][:heard_ms], node.interval_ms)
+  defp hears?(node, name), do: Rules.recent?(node.hears[name][:heard_ms], node.interval_ms)
 
   defp hearing(node, name, sending) do
     cond do
@@ -80,11 +82,11 @@ defmodule NativeGossip.ClusterMap.Findings do
     heard =
       for {name, link} <- node.hears, hears?(node, name), link.state not in @leaving, do: link
 
-    lossy = Enum.filter(heard, &Diagnosis.lossy?/1)
+    lossy = Enum.filter(heard, &Rules.lossy?/1)
 
     Enum.map(node.faults, &Finding.new(:fault, text: &1)) ++
       Enum.map(node.refused, &Finding.new(:refuses, text: &1)) ++
-      Enum.map(lossy, &Finding.new(:lossy, [node: &1.name] ++ Diagnosis.loss(&1, &1.name))) ++
+      Enum.map(lossy, &Finding.new(:lossy, [node: &1.name] ++ Rules.loss(&1, &1.name))) ++
       Enum.map(
         Enum.map(heard, & &1.name) -- node.connected,
         &Finding.new(:not_connected, node: &1)
@@ -151,9 +153,9 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   defp deprecated_kind(code) do
     cond do
-      code in Finding.Table.codes(:network) -> code
-      code in Finding.Table.codes(:connection) -> :not_connected
-      code in Finding.Table.codes(:packets) -> :refuses
+      code in Table.codes(:network) -> code
+      code in Table.codes(:connection) -> :not_connected
+      code in Table.codes(:packets) -> :refuses
       true -> :fault
     end
   end

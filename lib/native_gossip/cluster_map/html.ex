@@ -2,8 +2,10 @@ defmodule NativeGossip.ClusterMap.Html do
   @moduledoc false
   # A map as one HTML page. Names come from the network, so all text goes through `escape/1`.
 
-  alias NativeGossip.{ClusterMap, Diagnosis, Words}
+  alias NativeGossip.ClusterMap
   alias NativeGossip.ClusterMap.{Findings, Text}
+  alias NativeGossip.Diagnosis.Rules
+  alias NativeGossip.Output.Words
 
   # 40,000 cells take about 3 MB, which browsers still scroll.
   @drawn 200
@@ -65,7 +67,7 @@ defmodule NativeGossip.ClusterMap.Html do
 
   defp cell(pair) do
     hearing =
-      if pair.hearing == :heard and Diagnosis.lossy?(pair.link), do: :lossy, else: pair.hearing
+      if pair.hearing == :heard and Rules.lossy?(pair.link), do: :lossy, else: pair.hearing
 
     class = if pair.connected == false, do: "#{hearing} apart", else: hearing
     ~s(<td class="#{class}" title="#{escape(pair.to)}">#{escape(Text.cell(pair))}</td>)

@@ -4,7 +4,7 @@ defmodule NativeGossip.ClusterMap.Survey do
   # of its result has to stay.
 
   alias NativeGossip.ClusterMap.Answer
-  alias NativeGossip.Words
+  alias NativeGossip.Output.Words
   alias NativeGossip.Topology.Directory
 
   # That many nodes have 262,144 links.

@@ -2,7 +2,7 @@ defmodule NativeGossip.ClusterMap.Text do
   @moduledoc false
   # A map for a terminal, and the parts of it that the HTML page shares.
 
-  import NativeGossip.Words
+  import NativeGossip.Output.Words
 
   alias NativeGossip.ClusterMap
   alias NativeGossip.ClusterMap.Findings

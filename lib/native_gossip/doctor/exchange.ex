@@ -6,7 +6,8 @@ defmodule NativeGossip.Doctor.Exchange do
   # An answer is no longer than its question, so it can't amplify an attack. It comes from the topology's port, so a
   # firewall that lets the question out lets it in.
 
-  alias NativeGossip.{Address, Options, Status}
+  alias NativeGossip.{Options, Status}
+  alias NativeGossip.Options.Address
 
   # The external format of %{"native_gossip_doctor" => <<kind, tag::128>>}, up to the kind.
   @prefix <<"heartbeat::", 131, ?t, 1::32, ?m, 20::32, "native_gossip_doctor", ?m, 17::32>>

@@ -8,17 +8,20 @@ defmodule NativeGossip.Doctor.Report do
     * `facts`: what the doctor observed, for debugging. The keys may change.
   """
 
-  import NativeGossip.Words
+  import NativeGossip.Output.Words
 
-  alias NativeGossip.{Address, Diagnosis, Doctor, Finding, Json, Peer, Probe, Status}
+  alias NativeGossip.{Doctor, Finding, Peer, Probe, Status}
+  alias NativeGossip.Diagnosis.{Rules, Table}
+  alias NativeGossip.Options.Address
+  alias NativeGossip.Output.Json
 
   @enforce_keys [:facts, :findings]
   defstruct @enforce_keys ++ [notes: []]
 
   @type t :: %__MODULE__{facts: map, findings: [struct], notes: [Finding.t()]}
 
-  @connection [:not_connected | Finding.Table.codes(:connection)]
-  @config Finding.Table.codes(:config)
+  @connection [:not_connected | Table.codes(:connection)]
+  @config Table.codes(:config)
 
   # Nodes that the text lists.
   @listed 20
@@ -35,7 +38,7 @@ defmodule NativeGossip.Doctor.Report do
 
     # A doctor's own loop also hears the node that is alone.
     alone? = remote == [] and length(local) <= if(facts.status.node, do: 0, else: 1)
-    found = if alone?, do: Diagnosis.alone(found), else: found
+    found = if alone?, do: Rules.alone(found), else: found
 
     {notes, findings} =
       found |> Enum.uniq() |> Finding.sort() |> Enum.split_with(&(&1.code in @config))
@@ -112,7 +115,7 @@ defmodule NativeGossip.Doctor.Report do
       to.arrived == [] -> [Finding.new(:to_unanswered, facts)]
       to.arrived == [:unicast] -> [Finding.new(:multicast_lost, facts)]
       to.arrived == [:multicast] -> [Finding.new(:unicast_lost, facts)]
-      Diagnosis.lossy?(to) -> [Finding.new(:lossy, Diagnosis.loss(to, to.host))]
+      Rules.lossy?(to) -> [Finding.new(:lossy, Rules.loss(to, to.host))]
       true -> []
     end
   end

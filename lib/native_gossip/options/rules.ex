@@ -2,7 +2,8 @@ defmodule NativeGossip.Options.Rules do
   @moduledoc false
   # Which options don't fit together, and which are valid but probably a mistake.
 
-  alias NativeGossip.{Address, Events, Options}
+  alias NativeGossip.{Events, Options}
+  alias NativeGossip.Options.Address
 
   # In bytes. Anyone who records a heartbeat can test guesses offline, and there is no key stretching: a secret needs
   # the 128 bits of 16 random bytes.
@@ -96,5 +97,5 @@ defmodule NativeGossip.Options.Rules do
     [{%{warning: :bound_to_one_address, address: bound}, os == :unix and not receives?}]
   end
 
-  defp text(address), do: NativeGossip.Words.address(address)
+  defp text(address), do: NativeGossip.Output.Words.address(address)
 end

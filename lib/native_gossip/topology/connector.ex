@@ -4,8 +4,10 @@ defmodule NativeGossip.Topology.Connector do
   # limits their number. The owner traps exits and passes unknown messages to `ended/2`.
 
   alias Cluster.Strategy.State
+  alias NativeGossip.Native
+  alias NativeGossip.Diagnosis.Witness
+  alias NativeGossip.Output.Log
   alias NativeGossip.Topology.Distribution
-  alias NativeGossip.{Log, Native, Witness}
 
   # The deadline is for a custom `connect` that hangs. Erlang gives each of these steps `net_setuptime` (7 s by default)
   # and should time out first: finding the port, connecting, and two rounds of the handshake.

@@ -5,7 +5,8 @@ defmodule NativeGossip.Topology.Directory do
   # Each strategy owns an ETS table with this module's name. So an entry lasts exactly as long as its strategy, whatever
   # happens to the application, and two supervisors may use the same topology name.
 
-  alias NativeGossip.{Events, Native, Options, Words}
+  alias NativeGossip.{Events, Native, Options}
+  alias NativeGossip.Output.Words
 
   @typedoc "`options` has no secret, so that crash reports and `:sys.get_state/1` can't show it."
   @type entry :: %{

@@ -6,7 +6,9 @@ defmodule NativeGossip.Topology.Loop do
 
   use GenServer
 
-  alias NativeGossip.{Finding, Native, Options, Words}
+  alias NativeGossip.{Native, Options}
+  alias NativeGossip.Diagnosis.Table
+  alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Directory, NodeWatch, Reporter}
 
   # In ms. System messages, code purging and garbage collection wait for the end of a slice. Longer ones save little CPU.
@@ -37,7 +39,7 @@ defmodule NativeGossip.Topology.Loop do
   end
 
   defp readable(%ErlangError{original: {errno, text}}, failed) when is_binary(text) do
-    hint = Finding.Table.hint(:socket, elem(:os.type(), 1), errno)
+    hint = Table.hint(:socket, elem(:os.type(), 1), errno)
     RuntimeError.exception(Enum.join(["#{failed}: #{text}" | List.wrap(hint)], ". "))
   end
 

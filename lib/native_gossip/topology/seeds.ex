@@ -5,7 +5,9 @@ defmodule NativeGossip.Topology.Seeds do
 
   use GenServer
 
-  alias NativeGossip.{Address, Events, Log, Native, Options}
+  alias NativeGossip.{Events, Native, Options}
+  alias NativeGossip.Options.Address
+  alias NativeGossip.Output.Log
   alias NativeGossip.Topology.Directory
 
   # Pauses between rounds: if all names resolve, and if some don't.

@@ -1,8 +1,9 @@
-defmodule NativeGossip.Snapshot do
+defmodule NativeGossip.Diagnosis.Snapshot do
   @moduledoc false
   # Asks a running topology for its status and its peers.
 
-  alias NativeGossip.{Native, Peer, Prober, Status}
+  alias NativeGossip.{Native, Peer, Status}
+  alias NativeGossip.Diagnosis.Prober
   alias NativeGossip.Topology.{Directory, Loop, NodeWatch}
 
   @spec take(Directory.entry()) :: {:ok, {Status.t(), [Peer.t()]}} | {:error, Exception.t()}

@@ -1,7 +1,7 @@
-defmodule NativeGossip.JsonTest do
+defmodule NativeGossip.Output.JsonTest do
   use ExUnit.Case, async: true
 
-  alias NativeGossip.Json
+  alias NativeGossip.Output.Json
 
   test "what JSON has is written as JSON has it" do
     for {term, json} <- [

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Arguments do
+defmodule NativeGossip.Options.Arguments do
   @moduledoc false
   # Validates the options of public functions and the flags of Mix tasks.
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Finding.Table do
+defmodule NativeGossip.Diagnosis.Table do
   @moduledoc false
   # Every finding: its code, its level, what was seen (with facts in braces) and what to do.
   # A row names a cause only if there is proof. Otherwise it lists checks, the most likely cause first.

@@ -1,13 +1,13 @@
-defmodule NativeGossip.Json do
+defmodule NativeGossip.Output.Json do
   @moduledoc false
   # Elixir only has a JSON encoder since 1.18, and two reports don't justify a dependency.
 
-  alias NativeGossip.Words
+  alias NativeGossip.Output.Words
 
   @doc """
   Encodes a term, with sorted keys.
 
-      iex> NativeGossip.Json.encode(%{a: [1, nil, true, :b], c: {{10, 0, 0, 5}, 4000}})
+      iex> NativeGossip.Output.Json.encode(%{a: [1, nil, true, :b], c: {{10, 0, 0, 5}, 4000}})
       ~S({"a":[1,null,true,"b"],"c":"10.0.0.5:4000"})
   """
   @spec encode(term) :: String.t()

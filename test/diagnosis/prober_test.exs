@@ -1,9 +1,9 @@
-defmodule NativeGossip.ProberTest do
+defmodule NativeGossip.Diagnosis.ProberTest do
   @moduledoc "The test plays the probe and the clock."
   use ExUnit.Case, async: true
 
   alias NativeGossip.Probe.{Facts, Result}
-  alias NativeGossip.Prober
+  alias NativeGossip.Diagnosis.Prober
 
   @b :"b@10.0.0.6"
   @source {10, 0, 0, 6}

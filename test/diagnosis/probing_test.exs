@@ -1,4 +1,4 @@
-defmodule NativeGossip.Probe.StrategyTest do
+defmodule NativeGossip.Diagnosis.ProbingTest do
   use NativeGossip.Test.Judge
 
   alias NativeGossip.Dev.Await
@@ -8,7 +8,7 @@ defmodule NativeGossip.Probe.StrategyTest do
 
   test "nothing is probed with `probe: false`, or with a custom connect", %{port: port} do
     for {options, spec} <- [{[probe: false], @misspelt}, {[], []}] do
-      assert Topology.part(start(port, options, spec), NativeGossip.Prober) == nil
+      assert Topology.part(start(port, options, spec), NativeGossip.Diagnosis.Prober) == nil
       stop()
     end
   end

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Witness do
+defmodule NativeGossip.Diagnosis.Witness do
   @moduledoc false
   # Keeps the last reason that Erlang gave for each node that isn't connected. `:net_kernel.connect_node/1` only returns
   # false, but the process that sets up the connection exits with the reason. Some reasons are also logged, even if it was

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Address do
+defmodule NativeGossip.Options.Address do
   @moduledoc false
 
   @type family :: :inet | :inet6
@@ -10,11 +10,11 @@ defmodule NativeGossip.Address do
   `parse_string` refuses them. An IPv4-mapped IPv6 address becomes IPv4, as an IPv6 socket can't reach it. A zone
   (`%eth0`) is refused, as the tuple has no place for it.
 
-      iex> NativeGossip.Address.parse("127.1")
+      iex> NativeGossip.Options.Address.parse("127.1")
       {:ok, {127, 0, 0, 1}}
-      iex> NativeGossip.Address.parse("::ffff:10.0.0.1")
+      iex> NativeGossip.Options.Address.parse("::ffff:10.0.0.1")
       {:ok, {10, 0, 0, 1}}
-      iex> NativeGossip.Address.parse("fe80::1%eth0")
+      iex> NativeGossip.Options.Address.parse("fe80::1%eth0")
       :error
   """
   @spec parse(given :: term, (charlist -> {:ok, :inet.ip_address()} | {:error, :einval})) ::

@@ -1,11 +1,13 @@
-defmodule NativeGossip.Prober do
+defmodule NativeGossip.Diagnosis.Prober do
   @moduledoc false
   # Probes nodes that don't stay connected, keeps the results, and logs a cause when it changes. The core says when a
   # probe is due, at most ten times a minute. The pid is nil if the topology doesn't probe.
 
   use GenServer
 
-  alias NativeGossip.{Events, Log, Probe, Witness}
+  alias NativeGossip.{Events, Probe}
+  alias NativeGossip.Diagnosis.Witness
+  alias NativeGossip.Output.Log
   alias NativeGossip.Topology.Directory
 
   # The core retries every 30 s, so trouble that hasn't recurred for this long is over.

@@ -2,7 +2,9 @@ defmodule NativeGossip.FindingsTest do
   @moduledoc "From events and states to sentences."
   use ExUnit.Case, async: true
 
-  alias NativeGossip.{Diagnosis, Doctor, Events, Finding, Log, Native, Peer, Probe, Status}
+  alias NativeGossip.{Doctor, Events, Finding, Native, Peer, Probe, Status}
+  alias NativeGossip.Diagnosis.{Rules, Table}
+  alias NativeGossip.Output.Log
 
   @ip {10, 0, 0, 6}
   @eth0 %{name: "eth0", index: 2, address: {10, 0, 0, 5}}
@@ -32,7 +34,7 @@ defmodule NativeGossip.FindingsTest do
   test "every event, fault, refusal and cause has a sentence without gaps" do
     rust = Native.names()
     assert rust.events -- Events.names() == [:probe_due]
-    causes = Finding.Table.codes(:connection)
+    causes = Table.codes(:connection)
 
     events =
       Enum.map(Events.names(), &{&1, []}) ++
@@ -85,7 +87,7 @@ defmodule NativeGossip.FindingsTest do
     peers =
       for peer <- peers, do: struct(Peer, [name: "b@h", state: :connected, heard_ms: 9] ++ peer)
 
-    Enum.map(Diagnosis.of_topology(status, peers, %{}, []), & &1.code)
+    Enum.map(Rules.of_topology(status, peers, %{}, []), & &1.code)
   end
 
   test "a peer has a finding from each threshold on" do
@@ -135,7 +137,7 @@ defmodule NativeGossip.FindingsTest do
 
     assert %{kind: :unconnectable, cause: :cookie} = Doctor.Finding.from(finding)
 
-    for group <- [:host, :packets], code <- Finding.Table.codes(group) do
+    for group <- [:host, :packets], code <- Table.codes(group) do
       {kind, expected} = Doctor.Kind.of(code)
       assert apply(Doctor.Kind, :expected, [kind]) == expected
     end

@@ -1,12 +1,13 @@
-defmodule NativeGossip.Log do
+defmodule NativeGossip.Output.Log do
   @moduledoc false
   # The telemetry handler that writes the log. Problems are findings; the other events have their sentences here.
 
-  import NativeGossip.Words
+  import NativeGossip.Output.Words
 
   require Logger
 
-  alias NativeGossip.{Diagnosis, Events, Finding, Native}
+  alias NativeGossip.{Events, Finding, Native}
+  alias NativeGossip.Diagnosis.Rules
 
   @id "native_gossip.log"
   @names Map.new(Events.names() -- [:cluster_polled], &{Events.telemetry(&1), &1})
@@ -82,7 +83,7 @@ defmodule NativeGossip.Log do
   def handle(event, measurements, metadata, nil) do
     name = Map.fetch!(@names, event)
     fields = Map.merge(metadata, measurements)
-    finding = Diagnosis.of_event({name, fields})
+    finding = Rules.of_event({name, fields})
 
     Logger.log(
       Events.level(name, fields),
@@ -98,7 +99,7 @@ defmodule NativeGossip.Log do
 
   @spec sentence(Events.name(), fields :: map) :: String.t()
   def sentence(name, fields),
-    do: to_string(Diagnosis.of_event({name, fields}) || news(name, fields))
+    do: to_string(Rules.of_event({name, fields}) || news(name, fields))
 
   # The first three are the stock strategy's lines.
   defp news(:heartbeat_sent, _fields), do: "heartbeat"
@@ -131,7 +132,7 @@ defmodule NativeGossip.Log do
     do: "this host's clock jumped #{span(ms)} #{if ms < 0, do: "back", else: "ahead"}"
 
   defp news(:fault_cleared, fault) do
-    %Finding{code: code, seen: seen} = Diagnosis.of_event({:fault_raised, fault})
+    %Finding{code: code, seen: seen} = Rules.of_event({:fault_raised, fault})
     [problem | _cause] = String.split(seen, ": ")
     "cleared: [#{code}] #{problem}"
   end

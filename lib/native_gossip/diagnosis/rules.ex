@@ -1,9 +1,12 @@
-defmodule NativeGossip.Diagnosis do
+defmodule NativeGossip.Diagnosis.Rules do
   @moduledoc false
   # The rules that turn one node's facts into findings, and every threshold. The log applies them to events; status,
   # doctor and map apply them to the current state.
 
-  alias NativeGossip.{Address, Events, Finding, Peer, Probe, Status, Words}
+  alias NativeGossip.{Events, Finding, Peer, Probe, Status}
+  alias NativeGossip.Diagnosis.Table
+  alias NativeGossip.Options.Address
+  alias NativeGossip.Output.Words
 
   # Six intervals hold twelve heartbeats on average. A link that loses 30 % drops them all once in a million times.
   @silent_intervals 6
@@ -90,7 +93,7 @@ defmodule NativeGossip.Diagnosis do
   @doc "Adds that no other node is heard, unless a finding already explains why."
   @spec alone([Finding.t()]) :: [Finding.t()]
   def alone(findings) do
-    advice = Finding.Table.codes(:config)
+    advice = Table.codes(:config)
 
     if Enum.all?(findings, &(&1.code in advice)),
       do: [Finding.new(:alone) | findings],

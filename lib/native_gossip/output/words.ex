@@ -1,11 +1,11 @@
-defmodule NativeGossip.Words do
+defmodule NativeGossip.Output.Words do
   @moduledoc false
   # Formats addresses, names and durations for people.
 
   @doc """
   An address, with or without a port.
 
-      iex> NativeGossip.Words.address({{0xFD00, 0, 0, 0, 0, 0, 0, 5}, 4000})
+      iex> NativeGossip.Output.Words.address({{0xFD00, 0, 0, 0, 0, 0, 0, 5}, 4000})
       "[fd00::5]:4000"
   """
   @spec address(:inet.ip_address() | {:inet.ip_address(), :inet.port_number()}) :: String.t()
@@ -30,7 +30,7 @@ defmodule NativeGossip.Words do
   @doc """
   The first items of a list.
 
-      iex> NativeGossip.Words.list(~w(a b c d e f g h))
+      iex> NativeGossip.Output.Words.list(~w(a b c d e f g h))
       "a, b, c, d, e, f and 2 more"
   """
   @spec list([item], (item -> String.t())) :: String.t() when item: term
@@ -61,7 +61,7 @@ defmodule NativeGossip.Words do
   @doc """
   A duration, without its sign.
 
-      iex> Enum.map([1_500, -119_000, 780_000, 7_200_000], &NativeGossip.Words.span/1)
+      iex> Enum.map([1_500, -119_000, 780_000, 7_200_000], &NativeGossip.Output.Words.span/1)
       ["1.5 s", "119 s", "13 min", "120 min"]
   """
   @spec span(milliseconds :: integer) :: String.t()
@@ -89,7 +89,7 @@ defmodule NativeGossip.Words do
   @doc ~S"""
   Escapes control characters, so that text from the network can't forge log lines or control a terminal.
 
-      iex> NativeGossip.Words.printable("b\e[31m@h\u202E")
+      iex> NativeGossip.Output.Words.printable("b\e[31m@h\u202E")
       "b\\x{1B}[31m@h\\x{202E}"
   """
   @spec printable(binary) :: String.t()

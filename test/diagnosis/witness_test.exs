@@ -1,4 +1,4 @@
-defmodule NativeGossip.WitnessTest do
+defmodule NativeGossip.Diagnosis.WitnessTest do
   @moduledoc """
   With real nodes, because what Erlang says may change with a release.
   """
@@ -6,7 +6,8 @@ defmodule NativeGossip.WitnessTest do
 
   import NativeGossip.Test.Connecting
 
-  alias NativeGossip.{Probe, Witness}
+  alias NativeGossip.Probe
+  alias NativeGossip.Diagnosis.Witness
   alias NativeGossip.Dev.{Await, Beam, Epmd}
 
   setup_all do
