@@ -183,7 +183,6 @@ impl<R: CryptoRng> Node<R> {
             Received::Peer(heartbeat) | Received::Copy(heartbeat) => {
                 let node = &heartbeat.node;
                 self.engine.peers.note_path(now.time, node, meta, is_to_seed);
-                self.seeds.heard(source);
                 self.alerts.debug(|| Event::HeartbeatReceived {
                     node: node.clone(),
                     source: meta.source,
@@ -197,7 +196,8 @@ impl<R: CryptoRng> Node<R> {
                 self.group.echoed(now.time, meta, &mut self.alerts);
             }
             Received::Refused(cause) => {
-                self.alerts.refused(now.time, *cause, meta, interface);
+                let is_alone = self.engine.peers.alive() == 0;
+                self.alerts.refused(now.time, *cause, meta, is_alone, interface);
                 if *cause == Refusal::Stale
                     && is_to_seed
                     && self.unproven_callers.len() < MAX_ECHOES
@@ -261,9 +261,9 @@ impl<R: CryptoRng> Node<R> {
     fn log_events(&mut self, now: Time) {
         for event in self.engine.take_events() {
             match event {
-                Event::PeerConnected(_)
-                | Event::PeerDisconnected { .. }
-                | Event::ProbeDue { .. } => self.alerts.push(event),
+                Event::PeerConnected(_) | Event::PeerDisconnected { .. } | Event::ProbeDue(_) => {
+                    self.alerts.push(event)
+                }
                 _ => self.alerts.push_forgeable(now, event),
             }
         }

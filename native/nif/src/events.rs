@@ -20,9 +20,10 @@ pub(crate) fn event_term<'a>(env: Env<'a>, event: &Event) -> Term<'a> {
             taken: loss.map(|loss| loss.received),
             lost: loss.map(|loss| loss.missing),
         }),
-        Event::PacketsRefused { cause, packets, source, interface } => map!(env, {
+        Event::PacketsRefused { cause, packets, source, interface, is_alone } => map!(env, {
             cause: atom(env, cause.name()),
             packets: packets,
+            alone: is_alone,
             source: endpoint(source),
             interface: interface,
         }),
@@ -31,14 +32,14 @@ pub(crate) fn event_term<'a>(env: Env<'a>, event: &Event) -> Term<'a> {
         | Event::PeersSilent(group, interface) => {
             map!(env, { group: Ip(*group), interface: interface_map(env, interface) })
         }
-        Event::PeerConnected(node) | Event::PeerUnreachable(node) | Event::NameShared(node) => {
+        Event::PeerConnected(node)
+        | Event::PeerUnreachable(node)
+        | Event::ProbeDue(node)
+        | Event::NameShared(node) => {
             map!(env, { node: node.as_str() })
         }
         Event::PeerDisconnected { node, reason } => {
             map!(env, { node: node.as_str(), reason: atom(env, reason.name()) })
-        }
-        Event::ProbeDue { node, heard_from } => {
-            map!(env, { node: node.as_str(), heard_from: Ip(*heard_from) })
         }
         Event::ClockOff { node, off_ms } | Event::Unproven { node, off_ms } => {
             map!(env, { node: node.as_str(), off_ms: off_ms })

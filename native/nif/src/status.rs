@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use native_gossip_core::status::{
-    LastRefused, LastingFault, MembershipStatus, PeerState, PeerStatus, Readiness, SocketStatus,
-    Status,
+    LastRefused, LastingFault, MembershipStatus, PeerProblem, PeerState, PeerStatus, Readiness,
+    SocketStatus, Status,
 };
 use rustler::{Atom, Encoder, Env, Term};
 
@@ -21,6 +21,7 @@ pub(crate) fn status_map<'a>(env: Env<'a>, status: &Status) -> Term<'a> {
     let memberships = status.memberships.iter().map(|membership| membership_map(env, membership));
     let refused = status.last_refused.iter();
     let faults = status.faults.iter().map(|fault| lasting_fault_map(env, fault));
+    let problems = status.census.problems.iter().map(|problem| problem_map(env, problem));
     map!(env, {
         node: status.identity.as_ref().map(|node| atom(env, node.as_str())),
         incarnation: status.incarnation,
@@ -36,6 +37,9 @@ pub(crate) fn status_map<'a>(env: Env<'a>, status: &Status) -> Term<'a> {
         overloaded: status.is_overloaded,
         readiness: readiness_map(env, &status.readiness),
         peers: named(env, status.peers.iter().copied()),
+        heard: status.census.heard,
+        unconnected: status.census.unconnected,
+        problems: problems.collect::<Vec<_>>(),
         faults: faults.collect::<Vec<_>>(),
     })
 }
@@ -62,11 +66,21 @@ pub(crate) fn peer_map<'a>(env: Env<'a>, peer: &PeerStatus) -> Term<'a> {
         // The docs count secrets from 1.
         secret: peer.secret_index.map(|index| index + 1),
         loss: peer.loss.map(|loss| loss.percent()),
-        received: peer.loss.map(|loss| loss.received),
-        missing: peer.loss.map(|loss| loss.missing),
+        received: peer.total.map(|total| total.received),
+        missing: peer.total.map(|total| total.missing),
         clock_ms: peer.clock_off_ms,
         unreachable: peer.is_unreachable,
         shared_ms: peer.shared_ago.map(millis),
+    })
+}
+
+fn problem_map<'a>(env: Env<'a>, PeerProblem { problem, lasted, peer }: &PeerProblem) -> Term<'a> {
+    map!(env, {
+        problem: atom(env, problem.name()),
+        lasted_ms: millis(*lasted),
+        peer: peer_map(env, peer),
+        received: peer.loss.map(|loss| loss.received),
+        missing: peer.loss.map(|loss| loss.missing),
     })
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{Report, Time};
+use crate::{Report, Time, status::Problem};
 
 /// The pause after a failure is this part of the time since the first one, so it hardly prolongs an outage.
 const PAUSE_DIVISOR: u32 = 100;
@@ -22,11 +22,15 @@ const HOLD_DOWN: Duration = Duration::from_secs(4);
 /// This many lost connections in a row are a pattern. After one fault, `global` may cut a new connection or two.
 const FLAPS: u32 = 3;
 
+/// `global` has settled this long after one fault. Connections that still end then are a problem.
+const SETTLED: Duration = Duration::from_secs(5);
+
 /// Failures of one kind in a row.
 #[derive(Clone, Copy, Debug, Default)]
 struct Streak {
     count: u32,
     since: Time,
+    last_at: Time,
 }
 
 impl Streak {
@@ -35,7 +39,7 @@ impl Streak {
         if self.count == 0 {
             self.since = now;
         }
-        self.count = self.count.saturating_add(1);
+        (self.count, self.last_at) = (self.count.saturating_add(1), now);
         now + ((now - self.since) / PAUSE_DIVISOR).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
     }
 }
@@ -45,7 +49,10 @@ pub(super) struct Failures {
     attempts: Streak,
     /// A lost connection, and the short ones that followed it.
     ends: Streak,
+    /// How long the last connection lasted.
+    lasted: Duration,
     pub(super) retry_at: Time,
+    pub(super) probe_at: Time,
 }
 
 impl Failures {
@@ -61,12 +68,25 @@ impl Failures {
         if lasted >= if report == Report::TimedOut { STABLE_TICKS } else { STABLE } {
             self.ends = Streak::default();
         }
+        self.lasted = lasted;
         let retry_at = self.ends.extend(now);
         self.retry_at = match self.ends.count {
             1 => now,
             _ if report == Report::TimedOut => retry_at,
             _ => retry_at.max(now + lasted.min(HOLD_DOWN)),
         };
+    }
+
+    /// What is wrong now, and since when. A failed attempt means nothing until a later heartbeat shows that the node still
+    /// runs. Connections have stopped ending once one clearly outlasts the one before.
+    pub(super) fn problem(&self, heard_at: Time, up_for: Duration) -> Option<(Problem, Time)> {
+        let Self { attempts, ends, .. } = self;
+        if attempts.count > 0 {
+            return (attempts.since < heard_at).then_some((Problem::Unreachable, attempts.since));
+        }
+        let is_unstable =
+            self.is_flapping() && ends.last_at - ends.since >= SETTLED && up_for <= 2 * self.lasted;
+        is_unstable.then_some((Problem::Unstable, ends.since))
     }
 
     /// Failed attempts since the last connection.

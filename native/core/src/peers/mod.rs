@@ -1,23 +1,27 @@
 //! The table of peers.
 
 mod failures;
+mod link;
 mod peer;
+mod status;
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
+pub(crate) use self::link::Link;
+pub use self::link::Loss;
 use self::{
     failures::Failures,
     peer::{Peer, State},
 };
 use crate::{
     Event, NodeName, Now, RecvMeta, Refusal, Time,
-    budget::{NewNames, PROBES},
+    budget::{NewNames, PROBE_INTERVAL, PROBES},
     dials::Dials,
     event::DisconnectReason,
     pace,
-    packet::addresses::Dialable,
-    replay::{Loss, Window},
-    status::{HeartbeatForm, PeerState, PeerStatus, Readiness},
+    packet::{Claim, addresses::Dialable},
+    replay::{Verdict, Window},
+    status::HeartbeatForm,
     token_bucket::TokenBucket,
 };
 
@@ -35,7 +39,7 @@ const SILENT_GAPS: u32 = 4;
 /// A peer heard in this time isn't forgotten. Otherwise a flood of forged names could make us forget who signs.
 const REMEMBERED: Duration = Duration::from_secs(120);
 
-/// Peers are kept for this long, and count for [`Readiness`]: a node may be switched off for a night.
+/// Peers are kept for this long, and count for the readiness: a node may be switched off for a night.
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// The outcome of a connection attempt, or the end of a connection.
@@ -91,7 +95,7 @@ impl Peers {
             refresh_interval,
             new_names: NewNames::new(capacity),
             dials: Dials::default(),
-            probes: TokenBucket::new(PROBES.0, PROBES.1),
+            probes: TokenBucket::new(PROBES.into(), PROBE_INTERVAL / PROBES.into()),
             connected: 0,
             alive: 0,
         }
@@ -135,26 +139,26 @@ impl Peers {
         self.table.get_key_value(name).map(|(node, peer)| (node, &peer.window))
     }
 
-    pub(crate) fn window_mut(&mut self, node: &NodeName) -> Option<&mut Window> {
-        self.table.get_mut(node).map(|peer| &mut peer.window)
+    /// Remembers a signed heartbeat, and reports what is odd about it.
+    pub(crate) fn note(
+        &mut self,
+        now: Now,
+        node: &NodeName,
+        claim: &Claim,
+        verdict: Verdict,
+        events: &mut Vec<Event>,
+    ) {
+        if let Some(peer) = self.table.get_mut(node)
+            && let Some(arrival) = peer.window.note(now, node, claim, verdict, events)
+        {
+            events.extend(peer.link.note(now, node, claim, arrival));
+        }
     }
 
     /// `None` if the peer doesn't sign.
     pub(crate) fn loss(&self, node: &NodeName) -> Option<Loss> {
         let peer = self.table.get(node).filter(|peer| peer.form.is_signed())?;
-        Some(peer.window.loss)
-    }
-
-    pub(crate) fn readiness(&self, now: Time, secrets: usize) -> Readiness {
-        let mut readiness = Readiness { unsigned: 0, signed: vec![0; secrets] };
-        for peer in self.table.values().filter(|peer| now <= peer.heard_at + DAY) {
-            let place = peer.secret_index.filter(|_| peer.form.is_signed());
-            match place.and_then(|place| readiness.signed.get_mut(place)) {
-                Some(count) => *count += 1,
-                None => readiness.unsigned += 1,
-            }
-        }
-        readiness
+        Some(peer.link.total)
     }
 
     /// Whether this peer is connected and should be heard.
@@ -218,9 +222,12 @@ impl Peers {
             }
             _ => {}
         }
-        if peer.wants_probe(now) && self.probes.take(now) {
-            peer.probed(now);
-            events.push(Event::ProbeDue { node: heard.node.clone(), heard_from: heard.source });
+        if peer.connection_problem(now).is_some()
+            && peer.failures.probe_at <= now
+            && self.probes.take(now)
+        {
+            peer.failures.probe_at = now + PROBE_INTERVAL;
+            events.push(Event::ProbeDue(heard.node.clone()));
         }
         let answer_at = if heard.is_new || peer.is_up() { now } else { now + HEAD_START };
         Ok((is_newcomer || heard.has_restarted).then_some(answer_at))
@@ -307,25 +314,6 @@ impl Peers {
 
     pub(crate) fn dialable(&self, name: &str) -> Option<Dialable> {
         self.table.get(name).map(|peer| peer.dialable)
-    }
-
-    /// Returns the number of peers in each state.
-    pub(crate) fn count_states(&self, now: Time) -> Vec<(&'static str, usize)> {
-        let mut counts: Vec<_> = PeerState::NAMES.iter().map(|name| (*name, 0)).collect();
-        for peer in self.table.values() {
-            let name = peer.public_state(now).name();
-            counts.iter_mut().filter(|(other, _)| *other == name).for_each(|(_, n)| *n += 1);
-        }
-        counts
-    }
-
-    /// `interface` returns the name of the interface with this index.
-    pub(crate) fn status(
-        &self,
-        now: Now,
-        interface: impl Fn(u32) -> Option<String>,
-    ) -> Vec<PeerStatus> {
-        self.table.iter().map(|(node, peer)| peer.status(now, node, &interface)).collect()
     }
 
     /// Inserts a new name. If the table is full, it replaces the peer that was silent longest.

@@ -2,22 +2,16 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use super::failures::Failures;
+use super::{Link, failures::Failures};
 use crate::{
-    Event, NodeName, Now, RecvMeta, Report, Time,
+    Event, NodeName, RecvMeta, Report, Time,
     alerts::LINES,
     backoff::Backoff,
     event::DisconnectReason,
     packet::addresses::Dialable,
     replay::Window,
-    status::{HeartbeatForm, PeerState, PeerStatus},
+    status::{HeartbeatForm, Problem},
 };
-
-/// Pauses between probes of a peer that can't be reached.
-const PROBE: Backoff = Backoff::new(Duration::from_secs(60), Duration::from_secs(900));
-
-/// A single failure is normal: the node is starting, or both nodes dial at the same time.
-const FAILURES_TO_PROBE: u32 = 2;
 
 /// The connection to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,9 +67,9 @@ pub(super) struct Peer {
     pub(super) in_group_at: Option<Time>,
     pub(super) dialable: Dialable,
     pub(super) window: Window,
+    pub(super) link: Link,
     /// The source that is charged for this name until the peer is connected.
     pub(super) named_by: Option<IpAddr>,
-    probe: Backoff,
     logged: Logged,
     lines: Backoff,
 }
@@ -93,15 +87,19 @@ impl Peer {
             in_group_at: None,
             dialable: Dialable::default(),
             window: Window::default(),
+            link: Link::default(),
             named_by: Some(source),
-            probe: PROBE,
             logged: Logged::Nothing,
             lines: LINES,
         }
     }
 
     pub(super) fn is_up(&self) -> bool {
-        matches!(self.state, State::Up { .. })
+        self.up_since().is_some()
+    }
+
+    fn up_since(&self) -> Option<Time> {
+        if let State::Up { since, .. } = self.state { Some(since) } else { None }
     }
 
     pub(super) fn is_leaving(&self) -> bool {
@@ -133,7 +131,7 @@ impl Peer {
         report: Report,
         recheck_at: Option<Time>,
     ) -> Option<Event> {
-        let since = if let State::Up { since, .. } = self.state { since } else { now };
+        let since = self.up_since().unwrap_or(now);
         match report {
             Report::Connected => {
                 self.state = State::Up { since, recheck_at };
@@ -181,50 +179,8 @@ impl Peer {
         std::mem::replace(&mut self.logged, logged) != logged
     }
 
-    /// Whether it is time to find out why it doesn't stay connected.
-    pub(super) fn wants_probe(&self, now: Time) -> bool {
-        !self.is_up() && self.failures.count() >= FAILURES_TO_PROBE && self.probe.is_due(now)
-    }
-
-    pub(super) fn probed(&mut self, now: Time) {
-        self.probe.failed(now);
-    }
-
-    /// The state as users see it.
-    pub(super) fn public_state(&self, now: Time) -> PeerState {
-        match self.state {
-            State::Up { .. } if self.is_leaving() => PeerState::Leaving,
-            _ if self.is_leaving() => PeerState::Left,
-            State::Up { .. } => PeerState::Connected,
-            State::Dialling => PeerState::Announced,
-            _ if self.failures.attempts() > 0 || self.failures.is_flapping() => {
-                let (remaining, failures) = (self.failures.retry_at - now, self.failures.count());
-                PeerState::BackingOff { remaining, failures }
-            }
-            State::Queued { .. } => PeerState::Waiting,
-            State::Idle { .. } => PeerState::Down,
-        }
-    }
-
-    pub(super) fn status(
-        &self,
-        now: Now,
-        node: &NodeName,
-        interface: impl Fn(u32) -> Option<String>,
-    ) -> PeerStatus {
-        let window = Some(&self.window).filter(|_| self.form.is_signed());
-        PeerStatus {
-            node: node.clone(),
-            state: self.public_state(now.time),
-            source: self.path.map(|path| path.source),
-            interface: self.path.and_then(|path| path.interface).and_then(interface),
-            heard_ago: now.time - self.heard_at,
-            form: self.form,
-            secret_index: self.secret_index,
-            loss: window.map(|window| window.loss),
-            clock_off_ms: window.map(|window| window.clock_ahead(now)),
-            is_unreachable: self.failures.attempts() > 0,
-            shared_ago: self.window.shared_at.map(|at| now.time - at),
-        }
+    /// What is wrong with the connection now, and since when.
+    pub(super) fn connection_problem(&self, now: Time) -> Option<(Problem, Time)> {
+        self.failures.problem(self.heard_at, now - self.up_since().unwrap_or(now))
     }
 }

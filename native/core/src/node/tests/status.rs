@@ -77,7 +77,7 @@ fn a_peer_that_signs_says_with_which_secret_what_was_lost_and_how_far_its_clock_
         let mut host = signing();
         for seq in [1, 2, 5, 6] {
             let clock = 4000 + 1000 * u64::from(seq);
-            let at = secs(u64::from(seq));
+            let at = Now { wall: WallTime::from_millis(clock - 4000), ..secs(u64::from(seq)) };
             host.node.receive(at, &mut host.network, &from(9), &signed(seq, clock, form, false));
         }
         // What a wall clock shows that runs from zero.
