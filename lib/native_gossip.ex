@@ -33,17 +33,14 @@ defmodule NativeGossip do
   Raises `RuntimeError` if the topology doesn't answer within 5 seconds.
   """
   @spec status(topology | pid) :: Status.t()
-  def status(topology) do
-    {status, _peers} = Snapshot.take!(Directory.find!(topology))
-    status
-  end
+  def status(topology), do: Snapshot.take!(Directory.find!(topology), :status).status
 
   @doc "Returns `status/1` for all running topologies, sorted by name."
   @spec status() :: [Status.t()]
   def status do
     Enum.flat_map(Directory.all(), fn entry ->
       case Snapshot.take(entry) do
-        {:ok, {status, _peers}} -> [status]
+        {:ok, snapshot} -> [snapshot.status]
         {:error, %ArgumentError{} = _stopped} -> []
         {:error, exception} -> raise exception
       end
@@ -58,10 +55,7 @@ defmodule NativeGossip do
   Raises like `status/1`.
   """
   @spec peers(topology | pid) :: [Peer.t()]
-  def peers(topology) do
-    {_status, peers} = Snapshot.take!(Directory.find!(topology))
-    peers
-  end
+  def peers(topology), do: Snapshot.take!(Directory.find!(topology), :peers).peers
 
   @doc """
   Asks all connected nodes what they hear, and returns the cluster at a glance. See `NativeGossip.ClusterMap`.

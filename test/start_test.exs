@@ -30,7 +30,7 @@ defmodule NativeGossip.StartTest do
   end
 
   test "the weak secret of an option is warned of at the start, without the secret", %{port: port} do
-    start(port, secret: ["somepassword", "hunter2"], authentication: :required)
+    start(port, secret: ["letmein", "hunter2"], authentication: :required)
     line = Events.sentence(:option_warning, %{warning: :secret_short})
     assert_receive {:line, :warning, ^line}
     assert to_string(NativeGossip.status(:lan)) =~ line

@@ -100,8 +100,9 @@ defmodule NativeGossip.TelemetryTest do
     strategy = start(context.port, [], connect: {__MODULE__, :connect, []})
     judged(context, strategy, [signed(), signed(name: "foe@10.0.0.8"), "noise"])
     Enum.each([:peer_connected, :peer_unreachable], &await_event/1)
+    judged(context, strategy, [signed(name: "foe@10.0.0.8", seq: 2)])
     Telemetry.poll()
-    assert %{connected_peers: 1, unconnected_peers: 1, findings: 2} = await_event(:cluster_polled)
+    assert %{connected_peers: 1, unconnected_peers: 1, findings: 1} = await_event(:cluster_polled)
   end
 
   test "log lines carry metadata, and an event without a sentence doesn't end the log" do

@@ -53,6 +53,19 @@ defmodule NativeGossip.Dev.Inside do
     :ok
   end
 
+  @doc "What `NativeGossip.Telemetry.poll/0` measures for the last topology."
+  @spec gauges :: map
+  def gauges do
+    :ok = :telemetry.attach(self(), [:native_gossip, :cluster, :polled], &__MODULE__.keep/4, nil)
+    NativeGossip.Telemetry.poll()
+    :ok = :telemetry.detach(self())
+    Process.delete(:gauges)
+  end
+
+  @doc false
+  @spec keep([atom], map, map, nil) :: term
+  def keep(_event, measurements, _metadata, nil), do: Process.put(:gauges, measurements)
+
   @spec stop_cluster :: :ok
   def stop_cluster, do: Supervisor.stop(__MODULE__)
 

@@ -22,7 +22,6 @@ defmodule NativeGossip.ClusterMap do
   """
 
   alias NativeGossip.ClusterMap.{Answer, Findings, Html, Survey, Text}
-  alias NativeGossip.Diagnosis.Rules
   alias NativeGossip.Options.Arguments
   alias NativeGossip.Output.Json
 
@@ -99,7 +98,7 @@ defmodule NativeGossip.ClusterMap do
   defp others(answers, unasked) do
     links = for {_, answer} <- answers, link <- answer.hears, do: {link, answer.interval_ms}
 
-    heard = for {link, interval} <- links, Rules.recent?(link.heard_ms, interval), do: link.name
+    heard = for {link, interval} <- links, Findings.running?(link, interval), do: link.name
 
     connected = Enum.flat_map(answers, fn {_, answer} -> answer.connected end)
 
@@ -168,6 +167,14 @@ defmodule NativeGossip.ClusterMap do
   @doc "Formats the map as one line of JSON."
   @spec json(t) :: String.t()
   def json(map), do: map |> to_map() |> Json.encode()
+
+  @doc false
+  @deprecated "Compare heard_ms yourself"
+  defdelegate recent?(link, hearer), to: NativeGossip.Deprecated
+
+  @doc false
+  @deprecated "See the option :timeout of NativeGossip.map/2"
+  defdelegate timeouts, to: NativeGossip.Deprecated
 
   defimpl String.Chars do
     def to_string(map), do: @for.text(map)

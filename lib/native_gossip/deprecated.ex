@@ -1,5 +1,32 @@
 # Names from before `NativeGossip.Finding`, which programs may still use.
 
+defmodule NativeGossip.Deprecated do
+  @moduledoc false
+  alias NativeGossip.Diagnosis.{Rules, Table}
+
+  @spec refusals() :: [atom]
+  def refusals, do: NativeGossip.Native.names().refusals
+
+  @spec state_names() :: [NativeGossip.Peer.state_name(), ...]
+  def state_names, do: [:connected, :announced, :waiting, :backing_off, :leaving, :left, :down]
+
+  @spec recent?(link :: map | nil, hearer :: map) :: boolean
+  def recent?(link, hearer), do: Rules.recent?(link[:heard_ms], hearer[:interval_ms])
+
+  @spec timeouts() :: {6_000, Range.t(500, 600_000)}
+  def timeouts, do: {6_000, 500..600_000}
+
+  @spec map_fields(finding :: map) :: %{kind: atom, note: boolean}
+  def map_fields(%{code: code, level: level}) do
+    cond do
+      code in Table.codes(:network) -> %{kind: code, note: level == :info}
+      code in Table.codes(:connection) -> %{kind: :not_connected, note: false}
+      code in Table.codes(:packets) -> %{kind: :refuses, note: true}
+      true -> %{kind: :fault, note: level == :info}
+    end
+  end
+end
+
 defmodule NativeGossip.Probe.Cause do
   @moduledoc false
   alias NativeGossip.Diagnosis.Table
@@ -7,7 +34,7 @@ defmodule NativeGossip.Probe.Cause do
 
   @deprecated "See the codes of NativeGossip.Finding"
   @spec all() :: [atom, ...]
-  def all, do: [:not_alive | Table.codes(:connection)]
+  def all, do: [:not_alive, :busy, :half_open | Table.codes(:connection)]
 
   @deprecated "Use the level of NativeGossip.Probe.finding/1"
   @spec none?(atom) :: boolean
@@ -15,6 +42,7 @@ defmodule NativeGossip.Probe.Cause do
 
   @deprecated "Use the fix of NativeGossip.Probe.finding/1"
   @spec remedy(atom) :: String.t()
+  def remedy(cause) when cause in [:busy, :half_open], do: remedy(:timed_out)
   def remedy(cause), do: elem(Table.row(cause), 3)
 
   @deprecated "Use NativeGossip.Probe.finding/1"
@@ -56,6 +84,8 @@ defmodule NativeGossip.Doctor.Kind do
     name_forms: {"all names are long, or all are short", [:name_forms]},
     lossy: {"packets arrive", [:lossy]},
     unconnectable: {"nodes can connect", [:not_connected | Table.codes(:connection)]},
+    epmd: {"epmd answers", [:epmd_refused]},
+    hangs: {"nodes answer in time", [:silent]},
     no_multicast: {"multicast is switched on", [:no_multicast]},
     multicast_lost: {"multicast arrives", [:multicast_lost]},
     unicast_lost: {"unicast arrives", [:unicast_lost]},

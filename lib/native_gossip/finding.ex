@@ -49,7 +49,7 @@ defmodule NativeGossip.Finding do
           facts: map
         }
 
-  @order Table.codes(:all) |> Enum.with_index() |> Map.new()
+  @order ((Table.codes(:all) -- [:alone]) ++ [:alone]) |> Enum.with_index() |> Map.new()
 
   # In characters. Facts may come from the network, at any length.
   @longest_fact 300
@@ -65,7 +65,7 @@ defmodule NativeGossip.Finding do
       code: code,
       level: level,
       nodes: Enum.map(nodes, &to_string/1),
-      seen: Regex.replace(~r/{(\w+)}/, template, fn _, key -> fact(facts, key) end),
+      seen: fill(template, facts),
       fix:
         Table.hint(code, os, facts[:code] || facts[:posix]) || Table.advice(code, facts) || fix,
       facts: facts
@@ -82,6 +82,11 @@ defmodule NativeGossip.Finding do
   @spec sort([finding]) :: [finding] when finding: map
   def sort(findings), do: Enum.sort_by(findings, &@order[&1.code])
 
+  @doc false
+  @spec fill(String.t(), map) :: String.t()
+  def fill(template, facts),
+    do: Regex.replace(~r/{(\w+)}/, template, fn _, key -> fact(facts, key) end)
+
   defp fact(facts, key) do
     value = Map.fetch!(facts, String.to_existing_atom(key))
     key |> format(value) |> String.slice(0, @longest_fact) |> Words.printable()
@@ -89,7 +94,8 @@ defmodule NativeGossip.Finding do
 
   defp format(key, node) when key in ["node", "asker"], do: Words.node_name(node)
   defp format("others", nodes), do: Words.list(nodes, &Words.node_name/1)
-  defp format("reason", reason), do: reason(reason)
+  defp format("family", family), do: if(family == :inet, do: "IPv4", else: "IPv6")
+  defp format(key, reason) when key in ["reason", "said"], do: reason(reason)
   defp format(key, ms) when key in ["timeout_ms", "off_ms"], do: Words.span(ms)
   defp format(key, term) when key in ["epmd_module", "other", "option"], do: inspect(term)
   defp format(key, list) when is_list(list), do: Words.list(list, &format(key, &1))
@@ -106,7 +112,7 @@ defmodule NativeGossip.Finding do
     end
   end
 
-  defp reason(term), do: inspect(term, limit: 10)
+  defp reason(term), do: inspect(term, limit: 20)
 
   defimpl String.Chars do
     defdelegate to_string(finding), to: NativeGossip.Finding, as: :sentence

@@ -111,8 +111,7 @@ defmodule NativeGossip.Options do
     probe: [
       type: {:one_of, [true, false]},
       default: true,
-      doc:
-        "if a node can't be connected to, find out why and log it. Only if `connect` is a function of `:net_kernel`"
+      doc: "if a node can't be connected to, find out why and log it"
     ]
   ]
 

@@ -13,10 +13,10 @@ defmodule NativeGossip.Peer do
   | `cause` | why connecting fails, as the code of a `NativeGossip.Finding`; nil until a probe has run |
   | `hidden` | whether it is connected as a hidden node |
   | `heard_ms` | time since its last heartbeat |
-  | `address`, `port`, `interface` | where that came from. `interface` is nil for broadcasts, or if the OS doesn't say |
+  | `address`, `port`, `interface` | where that came from. `interface` is nil if the OS doesn't say |
   | `heartbeat_form` | `:sealed`, `:signed`, `:plain`, or `:sealed_unsigned` for a stock node with a secret |
   | `secret` | the position of its secret in the `secret` option, starting at 1 |
-  | `received`, `missing`, `loss` | heartbeats received and missed since it was first heard, and the percentage missed |
+  | `received`, `missing`, `loss` | heartbeats received and missed since it was first heard, and the percentage missed among the last 128, without outages |
   | `clock_ms` | how far its clock is ahead of ours |
   | `shared_ms` | time since two nodes last used its name, or nil |
 
@@ -108,6 +108,10 @@ defmodule NativeGossip.Peer do
 
     %{peer | state: state} |> Json.plain() |> Map.merge(%{until_ms: until_ms, failures: failures})
   end
+
+  @doc false
+  @deprecated "See the type state_name"
+  defdelegate state_names, to: NativeGossip.Deprecated
 
   @titles ["name", "state", "heard", "from", "interface", "sends", "lost", "clock"]
 

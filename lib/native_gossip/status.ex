@@ -22,8 +22,7 @@ defmodule NativeGossip.Status do
 
   import NativeGossip.Output.Words
 
-  alias NativeGossip.{Finding, Options, Peer, Probe}
-  alias NativeGossip.Diagnosis.Rules
+  alias NativeGossip.{Finding, Options, Peer}
   alias NativeGossip.Output.Json
 
   @fields [
@@ -99,16 +98,6 @@ defmodule NativeGossip.Status do
           faults: [fault]
         }
 
-  @doc false
-  @spec new(topology :: term, facts :: map, %{String.t() => Probe.Result.t()}) :: {t, [Peer.t()]}
-  def new(topology, %{status: fields} = facts, probes) do
-    maps = for key <- [:counters, :last_refused, :peers], do: {key, Map.new(fields[key])}
-    status = struct!(__MODULE__, Enum.into([topology: topology] ++ maps, fields))
-    hidden = Enum.map(Node.list(:hidden), &Atom.to_string/1)
-    peers = Enum.map(facts.peers, &Peer.new(&1, probes[&1.name], &1.name in hidden))
-    {%{status | findings: Rules.of_topology(status, peers, probes, facts.warnings)}, peers}
-  end
-
   @doc """
   Returns a map that any JSON encoder accepts.
 
@@ -134,7 +123,7 @@ defmodule NativeGossip.Status do
       packets: [packets(status.counters)],
       refused: Enum.map(Enum.sort(status.last_refused), &refusal(&1, status)),
       signing: signing(status.readiness),
-      finding: Enum.map(status.findings, &Finding.sentence/1)
+      finding: Enum.map(status.findings, &"#{&1.level}: #{&1}")
     ]
 
     [

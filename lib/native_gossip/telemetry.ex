@@ -1,6 +1,6 @@
 defmodule NativeGossip.Telemetry do
   alias NativeGossip.Events
-  alias NativeGossip.Diagnosis.{Rules, Snapshot}
+  alias NativeGossip.Diagnosis.Snapshot
   alias NativeGossip.Output.Log
   alias NativeGossip.Topology.Directory
 
@@ -35,7 +35,7 @@ defmodule NativeGossip.Telemetry do
   |---|---|
   | `node` | a node name. It is a string if it comes from a heartbeat |
   | `cause`, `fault`, `warning` | the code of a `NativeGossip.Finding` |
-  | `packets` | packets refused for this cause since the last event |
+  | `packets`, `alone` | packets refused for this cause since the last event, and whether this node has no peer |
   | `source`, `target` | `{address, port}`. Addresses are `:inet` tuples |
   | `interface` | for packets, its name or nil. Otherwise a map with `name`, `index` and `address` |
   | `heartbeat_form` | `:sealed`, `:signed` or `:plain` |
@@ -67,25 +67,28 @@ defmodule NativeGossip.Telemetry do
     * `unconnected_peers`: peers that are heard, but neither connected nor shutting down
     * `findings`: the warnings among the findings of `NativeGossip.status/1`
 
-  It skips a topology that doesn't answer, because the poller would drop a function that raises.
+  A topology that doesn't answer counts as one finding, with `Node.list/0` as its connected peers.
   """
   @spec poll() :: :ok
   def poll do
     Enum.each(Directory.all(), fn entry ->
-      with {:ok, {status, peers}} <- Snapshot.take(entry),
-           do: Events.emit(entry.topology, {:cluster_polled, measure(status, peers)})
+      with %{} = gauges <- measure(Snapshot.take(entry)),
+           do: Events.emit(entry.topology, {:cluster_polled, gauges})
     end)
   end
 
-  defp measure(status, peers) do
-    heard = Enum.filter(peers, &Rules.recent?(&1.heard_ms, status.interval_ms))
-
+  defp measure({:ok, %{status: status} = snapshot}) do
     %{
-      connected_peers: Enum.count(peers, &(&1.state in [:connected, :leaving])),
-      unconnected_peers: Enum.count(heard, &(&1.state not in [:connected, :leaving, :left])),
+      connected_peers: status.peers.connected + status.peers.leaving,
+      unconnected_peers: snapshot.unconnected,
       findings: Enum.count(status.findings, &(&1.level == :warning))
     }
   end
+
+  defp measure({:error, %ArgumentError{}}), do: :stopped
+
+  defp measure({:error, _timeout}),
+    do: %{connected_peers: length(Node.list()), unconnected_peers: 0, findings: 1}
 
   @doc """
   Returns `Telemetry.Metrics` definitions, for example for Phoenix LiveDashboard:

@@ -2,7 +2,7 @@ defmodule NativeGossip.FindingsTest do
   @moduledoc "From events and states to sentences."
   use ExUnit.Case, async: true
 
-  alias NativeGossip.{Doctor, Events, Finding, Native, Peer, Probe, Status}
+  alias NativeGossip.{Doctor, Events, Finding, Native, Probe, Status}
   alias NativeGossip.Diagnosis.{Rules, Table}
   alias NativeGossip.Output.Log
 
@@ -81,38 +81,16 @@ defmodule NativeGossip.FindingsTest do
     end
   end
 
-  defp codes(peers, status \\ []) do
-    status = struct(Status, [interval_ms: 5_000, faults: [], last_refused: %{}] ++ status)
-
-    peers =
-      for peer <- peers, do: struct(Peer, [name: "b@h", state: :connected, heard_ms: 9] ++ peer)
-
-    Enum.map(Rules.of_topology(status, peers, %{}, []), & &1.code)
-  end
-
-  test "a peer has a finding from each threshold on" do
-    for {code, fine, wrong} <- [
-          {:fell_silent, [heard_ms: 30_000], [heard_ms: 30_001]},
-          {:lossy, [received: 96, missing: 4], [received: 95, missing: 5]},
-          {:lossy, [received: 1, missing: 2], [received: 1, missing: 3]},
-          {:clock, [clock_ms: 60_000], [clock_ms: -60_001]},
-          {:name_shared, [shared_ms: 30_001], [shared_ms: 30_000]},
-          {:not_connected, [state: :announced], [state: :announced, unreachable: true]}
-        ],
-        do: assert({codes([fine]), codes([wrong])} == {[], [code]})
-
-    assert codes([[heard_ms: 200_000]], interval_ms: 40_000) == []
-
-    assert codes([[], [state: :leaving, heard_ms: 99_000], [state: :down, heard_ms: 99_000]]) ==
-             []
-
-    assert length(codes(List.duplicate([unreachable: true], 4_000))) == 32
+  defp codes(status) do
+    status = struct(Status, [interval_ms: 5_000, faults: []] ++ status)
+    facts = %{failing: %{}, problems: [], hidden: [], alone?: true}
+    Enum.map(Rules.of_topology(status, facts, []), & &1.code)
   end
 
   test "a refusal is a finding while it lasts, and explains why no node is heard" do
     refused = &[last_refused: %{unsealed: %{source: {@ip, 1}, ms: &1}}]
-    assert codes([], refused.(100)) == [:unsealed]
-    assert codes([], refused.(31_000)) == [:alone]
+    assert codes(refused.(100)) == [:unsealed]
+    assert codes(refused.(31_000)) == [:alone]
   end
 
   test "a state that changes all day takes 17 log lines, and one that stays takes one" do

@@ -6,11 +6,8 @@ defmodule NativeGossip.Diagnosis.ProbingTest do
 
   @misspelt [connect: {:net_kernel, :connect, []}]
 
-  test "nothing is probed with `probe: false`, or with a custom connect", %{port: port} do
-    for {options, spec} <- [{[probe: false], @misspelt}, {[], []}] do
-      assert Topology.part(start(port, options, spec), NativeGossip.Diagnosis.Prober) == nil
-      stop()
-    end
+  test "nothing is probed with `probe: false`", %{port: port} do
+    assert Topology.part(start(port, probe: false), NativeGossip.Diagnosis.Prober) == nil
   end
 
   test "a connect that crashes is the cause", context do

@@ -7,7 +7,7 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
   import NativeGossip.Test.Connecting
 
   alias NativeGossip.Probe
-  alias NativeGossip.Diagnosis.Witness
+  alias NativeGossip.Diagnosis.{Causes, Witness}
   alias NativeGossip.Dev.{Await, Beam, Epmd}
 
   setup_all do
@@ -46,7 +46,9 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     for other <- [b, c], do: assert(Beam.call(a, Node, :connect, [other.name]))
     Await.until("b and c are connected", fn -> Beam.connected(b) end, &(c.name in &1))
     assert Beam.call(b, Node, :disconnect, [c.name])
-    await_cause(a, b, :kept_apart)
+    cause = &Beam.call(a, Probe, :run, [b.name, [connect: &1]]).cause
+    Await.until("it is known", fn -> cause.(:disconnected) end, &(&1 == :kept_apart))
+    assert cause.(:untried) in [:reachable, :connected]
     assert Beam.call(b, Probe, :run, [c.name, [connect: :disconnected]]).cause == :disconnected
   end
 
@@ -57,7 +59,7 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     for message <- [%{format: nil, args: nil}, %{format: ~c"~p", args: [:"b@127.0.0.1"]}],
         do: log.(message)
 
-    assert Beam.call(a, Witness, :last, [:"b@127.0.0.1"]) == nil
+    assert Beam.call(a, Causes, :get, [:"b@127.0.0.1", :attempt]) == nil
     assert Witness in Beam.call(a, :logger, :get_handler_ids, [])
   end
 end

@@ -77,7 +77,7 @@ defmodule NativeGossip.Faults.PanicTest do
     Await.until(
       "their attempts are reported on",
       state,
-      &(NativeGossip.Topology.Connector.in_flight(&1.connector) == 0)
+      &(&1.connector.attempts == %{})
     )
 
     assert Beam.call(beam, Inside, :strategy, [:lan]) == strategy

@@ -107,16 +107,30 @@ defmodule NativeGossip.Network.OneSlowAnswerTest do
     assert_one_answer(one, :epmd_filtered)
   end
 
-  test "nodes that `global` keeps apart", %{network: network} do
+  test "two nodes that a firewall separates name the port, until they connect", %{
+    network: network
+  } do
     [first, second, _] = hosts = Enum.map(1..3, &Lan.host(network, &1))
-    beams = Enum.map(hosts, &Lan.beam(&1, args: ~w(-kernel net_ticktime 4)))
+    [one, other, third] = beams = Enum.map(hosts, &Lan.beam(&1, args: ~w(-kernel net_ticktime 8)))
     Enum.each(beams, &Lan.join(&1, []))
     Mesh.await(beams)
     Filter.block_tcp(first, second)
-    logged? = fn beam -> Enum.any?(Lan.lines(beam), &(&1 =~ "[kept_apart]")) end
-    one = Await.until("it is logged", fn -> Enum.find(beams, logged?) end, & &1, within: 120_000)
+    logged? = fn -> Enum.any?(Lan.lines(third), &(&1 =~ "[kept_apart]")) end
+    Await.until("it is logged", logged?, & &1, within: 120_000)
 
-    for view <- [Beam.call(one, NativeGossip, :status, [:lan]), Lan.doctor(one)],
-        do: assert(:kept_apart in Enum.map(view.findings, & &1.code))
+    codes =
+      &for(finding <- Beam.call(&1, NativeGossip, :status, [:lan]).findings, do: finding.code)
+
+    for beam <- [one, other] do
+      Await.until("the port is named", fn -> codes.(beam) end, &(&1 == [:epmd_filtered]))
+      refute Enum.any?(Lan.lines(beam), &(&1 =~ "[kept_apart]"))
+    end
+
+    Filter.clear(first)
+    Mesh.await(beams)
+
+    Await.until("all are clean", fn -> Enum.flat_map(beams, codes) end, &(&1 == []),
+      within: 15_000
+    )
   end
 end

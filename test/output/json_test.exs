@@ -39,4 +39,8 @@ defmodule NativeGossip.Output.JsonTest do
     assert Json.encode({:unsent, :eperm}) == ~S(["unsent","eperm"])
     assert Json.encode(1..2) == ~S({"first":1,"last":2,"step":1})
   end
+
+  test "the control characters 127 to 159 are escaped" do
+    assert Json.encode("~\u007F\u009B\u009F¡") == ~S("~\u007F\u009B\u009F¡")
+  end
 end

@@ -117,6 +117,6 @@ defmodule NativeGossip.Signed.SentTest do
     end
   end
 
-  defp lists_its_source?(%{signed?: false} = unsigned), do: unsigned.later == ""
+  defp lists_its_source?(%{flags: 0} = unsigned), do: unsigned.later == ""
   defp lists_its_source?(signed), do: match?(<<4, 127, 0, 0, 1, _::binary>>, signed.later)
 end

@@ -66,6 +66,11 @@ defmodule NativeGossip.Status.AskTest do
       refute_received _
     end
 
+    test "of the poller that isn't answered counts as a finding" do
+      unserved()
+      assert %{findings: 1, connected_peers: 0} = Inside.gauges()
+    end
+
     test "in a telemetry handler is answered", %{port: port} do
       test = self()
       event = NativeGossip.Events.telemetry(:group_joined)

@@ -24,16 +24,14 @@ defmodule NativeGossip.Topology.ConnectorTest do
   defp ended(connector) do
     receive do
       message ->
-        with :not_ours <- Connector.ended(connector, message), do: ended(connector)
+        case Connector.ended(connector, message) do
+          {node, outcome} -> {node, outcome, Connector.forget(connector, node)}
+          nil -> ended(connector)
+        end
     end
   end
 
   defp start(connector, node), do: Connector.start(connector, node)
-
-  defp notice(connector, node, change) do
-    {:unsettled, connector} = Connector.notice(connector, node, change)
-    connector
-  end
 
   defp tasks do
     {:links, links} = Process.info(self(), :links)
@@ -67,9 +65,9 @@ defmodule NativeGossip.Topology.ConnectorTest do
     refute_received {:connect, _, _}
   end
 
-  test "attempts are in flight side by side, and each node once", %{connector: connector} do
+  test "attempts are in flight side by side", %{connector: connector} do
     nodes = for n <- 1..16, do: :"n#{n}@host"
-    connector = Enum.reduce(nodes ++ nodes, connector, &start(&2, &1))
+    connector = Enum.reduce(nodes, connector, &start(&2, &1))
 
     tasks =
       for node <- nodes do
@@ -144,36 +142,19 @@ defmodule NativeGossip.Topology.ConnectorTest do
     end
   end
 
-  @tag :capture_log
-  test "what came last counts: a node that was connected meanwhile is, whatever the attempt says",
-       %{connector: connector} do
-    for {answer, noticed, outcome} <- [
-          {false, [:connected], :connected},
-          {true, [:connected], :connected},
-          {true, [:down], :down},
-          {true, [:down, :connected], :connected},
-          {true, [:connected, :down], :down},
-          {false, [:connected, :down], :unreachable}
-        ],
-        reduce: connector do
-      connector ->
-        connector = start(connector, :a@host)
-        assert_receive {:connect, :a@host, task}
-        connector = Enum.reduce(noticed, connector, &notice(&2, :a@host, &1))
-        send(task, {:answer, answer})
-        assert {:a@host, ^outcome, connector} = ended(connector)
-        connector
-    end
+  test "an attempt that a nodeup or nodedown has overtaken has no outcome", context do
+    connector = context.connector |> start(:a@host) |> Connector.forget(:a@host)
+    assert_receive {:connect, :a@host, task}
+    send(task, {:answer, false})
+    assert_receive {:DOWN, _, _, ^task, _} = message
+    assert Connector.ended(connector, message) == nil
   end
 
   test "an attempt that does not return is killed at its deadline, and the node is unreachable",
        %{cluster: cluster} do
-    connector = cluster |> Connector.new(deadline: 500) |> start(:a@host)
+    connector = start(%{Connector.new(cluster) | deadline: 500}, :a@host)
     assert_receive {:connect, :a@host, task}
-    monitor = Process.monitor(task)
-    assert {:a@host, :unreachable, connector} = ended(connector)
-    assert_receive {:DOWN, ^monitor, _, _, :killed}
-    assert Connector.in_flight(connector) == 0
-    assert Connector.notice(connector, :a@host, :down) == :settled
+    assert {:a@host, :unreachable, _} = ended(connector)
+    refute Process.alive?(task)
   end
 end

@@ -8,7 +8,7 @@ defmodule NativeGossip.MishapsTest do
 
   alias Cluster.Strategy.State
   alias NativeGossip.{Native, Options, Strategy}
-  alias NativeGossip.Topology.{Connector, Loop, Seeds}
+  alias NativeGossip.Topology.{Loop, Seeds}
   alias NativeGossip.Test.Topology
   alias NativeGossip.Dev.{Await, FreePort}
 
@@ -97,7 +97,7 @@ defmodule NativeGossip.MishapsTest do
     log =
       capture_log(fn ->
         send(strategy, {:gossip_peer, :a@b})
-        attempts = fn -> Connector.in_flight(:sys.get_state(strategy).connector) end
+        attempts = fn -> map_size(:sys.get_state(strategy).connector.attempts) end
         Await.until("it has ended", attempts, &(&1 == 0))
       end)
 

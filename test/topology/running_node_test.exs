@@ -6,6 +6,7 @@ defmodule NativeGossip.RunningNodeTest do
 
   alias NativeGossip.{Native, Strategy}
   alias NativeGossip.Diagnosis.Prober
+  alias NativeGossip.Test.ReferencePeer
   alias NativeGossip.Topology.Seeds
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
 
@@ -21,11 +22,11 @@ defmodule NativeGossip.RunningNodeTest do
     ]
 
     :ok = Beam.call(beam, Inside, :start_cluster, [[lan: [strategy: Strategy, config: config]]])
-    %{beam: beam, strategy: Beam.call(beam, Inside, :strategy, [:lan])}
+    %{beam: beam, port: config[:port], strategy: Beam.call(beam, Inside, :strategy, [:lan])}
   end
 
   test "each module is loaded twice, and the old one purged, under a strategy that runs",
-       %{beam: beam, strategy: strategy} do
+       %{beam: beam, strategy: strategy, port: port} do
     parts = parts(beam, strategy)
     [prober, seeds, _loop, _reporter] = parts
     assert Beam.call(beam, :proc_lib, :translate_initial_call, [prober]) == {Prober, :init, 1}
@@ -47,15 +48,14 @@ defmodule NativeGossip.RunningNodeTest do
     send_in(beam, seeds, :round)
     send_in(beam, strategy, {:gossip_peer, :stranger@nowhere})
     for pid <- [seeds, strategy], do: Beam.call(beam, :sys, :get_state, [pid])
-    Beam.call(beam, Prober, :report, [prober, :stranger@nowhere, :unreachable])
-    Beam.call(beam, Prober, :probe, [prober, :stranger@nowhere, nil])
-    probed = fn -> Beam.call(beam, Prober, :results, [prober]) end
+    {:ok, peer} = ReferencePeer.start_link(port: port)
 
-    Await.until(
-      "it is probed",
-      probed,
-      &match?(%{"stranger@nowhere" => %{cause: :name_form}}, &1)
-    )
+    probed = fn ->
+      ReferencePeer.heartbeat(peer, :stranger@nowhere)
+      Beam.call(beam, NativeGossip, :peers, [:lan])
+    end
+
+    Await.until("it is probed", probed, &match?([%{cause: :name_form}], &1))
 
     sent = Beam.call(beam, Inside, :counters, [:lan]).sent
     counters = fn -> Beam.call(beam, Inside, :counters, [:lan]) end

@@ -50,8 +50,8 @@ defmodule NativeGossip.ClusterMap.Answer do
   @spec give(topology :: term) :: map
   def give(topology) do
     entries = Directory.all()
-    snapshots = for %{topology: ^topology} = entry <- entries, do: Snapshot.take!(entry)
-    {statuses, peers} = Enum.unzip(snapshots)
+    snapshots = for %{topology: ^topology} = entry <- entries, do: Snapshot.take!(entry, :peers)
+    {statuses, peers} = Enum.unzip(Enum.map(snapshots, &{&1.status, &1.peers}))
 
     # Two supervisors may run the same topology.
     peers = peers |> Enum.concat() |> Enum.sort_by(& &1.heard_ms) |> Enum.uniq_by(& &1.name)

@@ -6,8 +6,6 @@ defmodule NativeGossip.ClusterMap.Findings do
   alias NativeGossip.Diagnosis.{Rules, Table}
   alias NativeGossip.Output.Words
 
-  @leaving ["leaving", "left"]
-
   @typedoc """
   How one node sees another. It is `:deaf` to a node that is known to send, while a `:silent` one may not send at all.
   `connected` is nil if neither node said.
@@ -36,12 +34,24 @@ defmodule NativeGossip.ClusterMap.Findings do
   end
 
   defp sending(nodes) do
-    links = for node <- nodes, {name, link} <- node.hears || [], hears?(node, name), do: link
-    running = for %{status: :answered} = node <- nodes, do: node.name
-    leaving = Enum.filter(nodes, & &1.draining) ++ Enum.filter(links, &(&1.state in @leaving))
-    all = MapSet.new(running ++ Enum.map(links, & &1.name))
-    MapSet.difference(all, MapSet.new(leaving, & &1.name))
+    heard =
+      for node <- nodes,
+          {name, link} <- node.hears || [],
+          running?(link, node.interval_ms),
+          do: name
+
+    answered = for %{status: :answered} = node <- nodes, do: node.name
+
+    MapSet.difference(
+      MapSet.new(answered ++ heard),
+      MapSet.new(Enum.filter(nodes, & &1.draining), & &1.name)
+    )
   end
+
+  @doc "Whether a link shows that its node runs: it was heard lately, and has neither left nor gone down since."
+  @spec running?(link :: map, interval_ms :: integer | nil) :: boolean
+  def running?(link, interval_ms),
+    do: Rules.recent?(link.heard_ms, interval_ms) and link.state not in ~w(leaving left down)
 
   defp hears?(node, name), do: Rules.recent?(node.hears[name][:heard_ms], node.interval_ms)
 
@@ -68,6 +78,8 @@ defmodule NativeGossip.ClusterMap.Findings do
     reported =
       for node <- answered,
           finding <- answers[node.name].findings || of_older_version(node),
+          # Advice about a node's options says nothing about the cluster.
+          finding.code not in Table.codes(:options),
           # With other nodes in the map, the comparison says more.
           finding.code != :alone or present == [node],
           do: {Map.take(finding, [:code, :level, :nodes, :seen, :fix]), node.name}
@@ -79,8 +91,7 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   # Such a node only sends its peers, and sentences about its faults and refusals.
   defp of_older_version(node) do
-    heard =
-      for {name, link} <- node.hears, hears?(node, name), link.state not in @leaving, do: link
+    heard = for {_, link} <- node.hears, running?(link, node.interval_ms), do: link
 
     lossy = Enum.filter(heard, &Rules.lossy?/1)
 
@@ -141,22 +152,12 @@ defmodule NativeGossip.ClusterMap.Findings do
         do: Finding.new(status, node: node.name, reason: node.reason, timeout_ms: map.timeout_ms)
   end
 
-  defp entry({%{code: code} = finding, seen_by}) do
+  defp entry({finding, seen_by}) do
     Map.merge(Map.take(finding, [:code, :level, :seen, :fix]), %{
       seen_by: Enum.uniq(seen_by),
       nodes: Enum.uniq(seen_by ++ finding.nodes),
-      sentence: Words.printable(Finding.sentence(finding)),
-      kind: deprecated_kind(code),
-      note: finding.level == :info
+      sentence: Words.printable(Finding.sentence(finding))
     })
-  end
-
-  defp deprecated_kind(code) do
-    cond do
-      code in Table.codes(:network) -> code
-      code in Table.codes(:connection) -> :not_connected
-      code in Table.codes(:packets) -> :refuses
-      true -> :fault
-    end
+    |> Map.merge(NativeGossip.Deprecated.map_fields(finding))
   end
 end

@@ -1,28 +1,20 @@
 defmodule NativeGossip.Diagnosis.Rules do
   @moduledoc false
-  # The rules that turn one node's facts into findings, and every threshold. The log applies them to events; status,
-  # doctor and map apply them to the current state.
+  # The rules that turn one node's facts into findings. The log applies them to events; status, doctor and map apply
+  # them to the current state. The core decides which peers have a problem. Its thresholds are repeated here for the
+  # facts of other nodes.
 
-  alias NativeGossip.{Events, Finding, Peer, Probe, Status}
-  alias NativeGossip.Diagnosis.Table
+  alias NativeGossip.{Events, Finding, Probe, Status}
+  alias NativeGossip.Diagnosis.{Causes, Evidence, Table}
   alias NativeGossip.Options.Address
   alias NativeGossip.Output.Words
+  alias NativeGossip.Topology.Distribution
 
-  # Six intervals hold twelve heartbeats on average. A link that loses 30 % drops them all once in a million times.
+  # See `recent` in pace.rs, and link.rs.
   @silent_intervals 6
-
-  # The other node may send less often than this one. This is six intervals of the stock strategy.
   @shortest_silence_ms 30_000
-
-  # One or two lost packets mean nothing, however few were sent.
   @lossy_percent 5
   @lossy_packets 3
-
-  # The core's tolerance (`NEAR` in replay.rs).
-  @clock_tolerance_ms 60_000
-
-  # Anyone can forge thousands of peers.
-  @max_per_code 32
 
   @doc "Whether something that happened this long ago still describes the present."
   @spec recent?(ago_ms :: integer | nil, interval_ms :: integer | nil) :: boolean
@@ -46,7 +38,10 @@ defmodule NativeGossip.Diagnosis.Rules do
   @doc "The finding that an event reports, if any."
   @spec of_event(Events.t()) :: Finding.t() | nil
   def of_event({:packets_refused, %{cause: :doctor}}), do: nil
-  def of_event({:packets_refused, fields}), do: Finding.new(fields.cause, fields)
+
+  def of_event({:packets_refused = name, fields}),
+    do: %{Finding.new(fields.cause, fields) | level: Events.level(name, fields)}
+
   def of_event({:fault_raised, fault}), do: Finding.new(fault.fault, explain(fault))
   def of_event({:option_warning, fields}), do: Finding.new(fields.warning, fields)
   def of_event({:peer_unreachable, fields}), do: Finding.new(:not_connected, fields)
@@ -75,20 +70,45 @@ defmodule NativeGossip.Diagnosis.Rules do
     do: [off_ms: off_ms, direction: if(off_ms < 0, do: "behind", else: "ahead of")]
 
   @doc "The open findings of a topology. `warnings` are the events that still apply."
-  @spec of_topology(Status.t(), [Peer.t()], %{String.t() => Probe.Result.t()}, [Events.t()]) ::
-          [Finding.t()]
-  def of_topology(status, peers, probes, warnings) do
-    faults = for fault <- status.faults, do: {:fault_raised, fault}
-    heard = Enum.filter(peers, &recent?(&1.heard_ms, status.interval_ms))
-    probed = for peer <- heard, result = probes[peer.name], do: result
+  @spec of_topology(Status.t(), facts :: map, [Events.t()]) :: [Finding.t()]
+  def of_topology(status, facts, warnings) do
+    events = Enum.map(status.faults, &{:fault_raised, &1}) ++ refusals(status, facts) ++ warnings
+
+    # All connections of a hidden node are hidden.
+    hidden =
+      if facts.hidden != [] and Distribution.hidden?(), do: ["#{node()}"], else: facts.hidden
 
     findings =
-      Enum.flat_map(faults ++ refusals(status) ++ warnings, &List.wrap(of_event(&1))) ++
-        Enum.map(Enum.take(probed, @max_per_code), &Probe.finding/1) ++
-        of_peers(peers, status.interval_ms)
+      Enum.flat_map(events, &List.wrap(of_event(&1))) ++
+        Enum.flat_map(Map.values(facts.failing), &of_failure(&1, facts.failing)) ++
+        Enum.map(facts.problems, &Finding.new(&1.problem, [node: &1.peer.name] ++ facts(&1))) ++
+        Enum.map(Enum.take(hidden, 32), &Finding.new(:hidden, node: &1))
 
-    Finding.sort(if heard == [], do: alone(findings), else: findings)
+    Finding.sort(if facts.alone?, do: alone(findings), else: findings)
   end
+
+  defp of_failure(%{probe: nil, problem: :unstable}, _failing), do: []
+
+  defp of_failure(%{probe: nil, peer: %{name: name}}, _failing) do
+    {_proven, said} = Causes.get(name, :attempt) || {nil, nil}
+    [Evidence.append(Finding.new(:not_connected, node: name, said: said))]
+  end
+
+  defp of_failure(%{probe: result}, failing), do: of_probe(result, failing)
+
+  @doc "The finding of a probe, unless it is over or only follows from another one."
+  @spec of_probe(Probe.Result.t(), failing :: map) :: [Finding.t()]
+  def of_probe(result, failing) do
+    over? = result.cause == :kept_apart and result.node in Node.list(:connected)
+    if over? or effect?(result, failing), do: [], else: [Probe.finding(result)]
+  end
+
+  @doc "Whether `global` only closes this connection because we can't reach another node."
+  @spec effect?(Probe.Result.t(), failing :: map) :: boolean
+  def effect?(result, failing),
+    do:
+      result.cause == :kept_apart and
+        Enum.any?(Map.values(failing), &(&1.problem == :unreachable))
 
   @doc "Adds that no other node is heard, unless a finding already explains why."
   @spec alone([Finding.t()]) :: [Finding.t()]
@@ -100,41 +120,17 @@ defmodule NativeGossip.Diagnosis.Rules do
       else: findings
   end
 
-  defp refusals(status) do
+  defp refusals(status, facts) do
     events =
       for {cause, last} <- status.last_refused,
           recent?(last.ms, status.interval_ms),
-          do: {:packets_refused, Map.put(last, :cause, cause)}
+          do: {:packets_refused, Map.merge(last, %{cause: cause, alone: facts.alone?})}
 
     twins = for {_, %{cause: :twin}} <- events, do: {:name_shared, %{node: status.node}}
     twins ++ events
   end
 
-  defp of_peers(peers, interval_ms) do
-    problems = for peer <- peers, {code, true} <- problems(peer, interval_ms), do: {code, peer}
-
-    for {code, alike} <- Enum.group_by(problems, &elem(&1, 0), &elem(&1, 1)),
-        peer <- Enum.take(alike, @max_per_code),
-        do: Finding.new(code, [node: peer.name] ++ facts(code, peer))
-  end
-
-  defp problems(%{state: state}, _interval_ms) when state in [:leaving, :left], do: []
-
-  defp problems(peer, interval_ms) do
-    if recent?(peer.heard_ms, interval_ms) do
-      [
-        not_connected: peer.unreachable and peer.cause == nil,
-        name_shared: recent?(peer.shared_ms, interval_ms),
-        clock: abs(peer.clock_ms || 0) > @clock_tolerance_ms,
-        lossy: lossy?(peer),
-        hidden: peer.hidden
-      ]
-    else
-      [fell_silent: peer.state == :connected]
-    end
-  end
-
-  defp facts(:clock, peer), do: clock(peer.clock_ms)
-  defp facts(:lossy, peer), do: loss(peer, peer.name)
-  defp facts(_code, _peer), do: []
+  defp facts(%{problem: :clock, peer: peer}), do: clock(peer.clock_ms)
+  defp facts(%{problem: :lossy} = problem), do: loss(problem, problem.peer.name)
+  defp facts(_problem), do: []
 end

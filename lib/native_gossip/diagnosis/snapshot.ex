@@ -1,30 +1,65 @@
 defmodule NativeGossip.Diagnosis.Snapshot do
   @moduledoc false
-  # Asks a running topology for its status and its peers.
+  # The facts about a topology at one moment, and the status that follows from them.
 
-  alias NativeGossip.{Native, Peer, Status}
-  alias NativeGossip.Diagnosis.Prober
+  alias NativeGossip.{Events, Native, Peer, Status}
+  alias NativeGossip.Diagnosis.{Causes, Rules}
   alias NativeGossip.Topology.{Directory, Loop, NodeWatch}
 
-  @spec take(Directory.entry()) :: {:ok, {Status.t(), [Peer.t()]}} | {:error, Exception.t()}
-  def take(entry) do
+  @typedoc "`failing` has the problems of connections by name, each with its `probe`. `peers` is empty unless asked for."
+  @type t :: %{
+          status: Status.t(),
+          peers: [Peer.t()],
+          failing: %{String.t() => map},
+          unconnected: non_neg_integer
+        }
+
+  @spec take(Directory.entry(), :status | :peers) :: {:ok, t} | {:error, Exception.t()}
+  def take(entry, wanted \\ :status) do
     of_seeds = Directory.get(entry, :seed_warnings) || []
     warnings = NodeWatch.warnings(entry.options) ++ entry.warnings ++ of_seeds
 
-    with {:ok, facts} <- Loop.ask(entry, &facts(&1, warnings)),
-         do:
-           {:ok, Status.new(entry.topology, facts, Prober.results(Directory.get(entry, :prober)))}
+    with {:ok, facts} <- Loop.ask(entry, &read(&1, wanted)),
+         do: {:ok, new(facts, entry.topology, warnings)}
   end
 
-  @spec take!(Directory.entry()) :: {Status.t(), [Peer.t()]}
-  def take!(entry) do
-    case take(entry) do
+  @spec take!(Directory.entry(), :status | :peers) :: t
+  def take!(entry, wanted) do
+    case take(entry, wanted) do
       {:ok, snapshot} -> snapshot
       {:error, exception} -> raise exception
     end
   end
 
-  @spec facts(Native.t(), list) :: %{status: map, peers: [map], warnings: list}
-  def facts(native, warnings),
-    do: %{status: Native.status(native), peers: Native.peers(native), warnings: warnings}
+  @doc "Runs in the process that serves the loop, so packets wait meanwhile."
+  @spec read(Native.t(), :status | :peers) :: {map, [map], hidden :: [String.t()]}
+  def read(native, wanted) do
+    # Hidden nodes that weren't heard are consoles and tools.
+    hidden = for node <- Node.list(:hidden), Native.dialable(native, "#{node}"), do: "#{node}"
+    {Native.status(native), if(wanted == :peers, do: Native.peers(native), else: []), hidden}
+  end
+
+  @spec new({map, [map], [String.t()]}, topology :: term, [Events.t()]) :: t
+  def new({fields, peers, hidden}, topology, warnings) do
+    maps = for key <- [:counters, :last_refused, :peers], do: {key, Map.new(fields[key])}
+    status = struct(Status, Enum.into([topology: topology] ++ maps, fields))
+
+    {failing, others} =
+      Enum.split_with(fields.problems, &(&1.problem in [:unreachable, :unstable]))
+
+    failing = Map.new(failing, &{&1.peer.name, with_probe(&1)})
+    facts = %{failing: failing, problems: others, hidden: hidden, alone?: fields.heard == 0}
+
+    %{
+      status: %{status | findings: Rules.of_topology(status, facts, warnings)},
+      peers: Enum.map(peers, &Peer.new(&1, failing[&1.name][:probe], &1.name in hidden)),
+      failing: failing,
+      unconnected: fields.unconnected
+    }
+  end
+
+  defp with_probe(%{peer: peer} = failure) do
+    probe = Causes.get(peer.name, failure.problem, failure.lasted_ms)
+    Map.merge(failure, %{probe: probe, peer: Peer.new(peer, probe, false)})
+  end
 end

@@ -4,9 +4,11 @@ defmodule NativeGossip.Diagnosis.Table do
   # A row names a cause only if there is proof. Otherwise it lists checks, the most likely cause first.
   # Findings are reported in this order, so that causes come before their effects.
 
+  @by_address "in a release, RELEASE_DISTRIBUTION=name and RELEASE_NODE=app@ADDRESS"
+
   @host [
     {:not_alive, :warning, "this node has no name, so it sends no heartbeats and can't connect",
-     "Start it with --name or --sname. In a release, set RELEASE_DISTRIBUTION and RELEASE_NODE"},
+     "Start it with --name or --sname. In a release, set RELEASE_DISTRIBUTION=sname, or remove that variable"},
     {:socket, :warning, "can't use the UDP socket {address} ({step}): {text}",
      "Check the options port and if_addr"},
     {:scan, :warning, "can't look up this host's {step}: {text}",
@@ -29,7 +31,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:send_to, :warning, "can't send to {target}: {text}",
      "Check this host's firewall and routes"},
     {:no_echo, :warning, "this host's own packets to {group} don't come back on {interface}",
-     "Check that this host's firewall lets UDP to the topology's port in"},
+     "Check that this host's firewall lets UDP to the topology's port in, and that a broadcast address is that of its network"},
     {:no_multicast, :warning,
      "multicast is switched off on {interface}, and no other host is heard",
      "Switch it on, choose another interface with multicast_if, or use seeds"}
@@ -76,7 +78,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "Node names look like app@10.0.0.5 or app@host"},
     {:own_name, :warning, "it has the same name as this node", "Rename one of them"},
     {:name_form, :warning, "this node uses {domain}, and {host} isn't such a name",
-     "Start all nodes with --sname, or all with --name and a full host name or an address"},
+     "Start all nodes with --sname, or all with --name and a full host name or an address (#{@by_address})"},
     {:not_allowed_here, :warning, "it isn't on this node's :net_kernel.allow/1 list",
      "Pass it to :net_kernel.allow/1 on this node"},
     {:net_kernel_busy, :warning, "this node's net_kernel didn't answer within {timeout_ms}",
@@ -86,9 +88,11 @@ defmodule NativeGossip.Diagnosis.Table do
      "Correct the option, or leave it out to use the default"},
     {:name_unresolved, :warning, "this host can't resolve {host}: {reason}",
      "Give all nodes a secret and the option resolve: true, or add the host to the DNS or to /etc/hosts"},
+    {:family, :warning, "{host} has no {family} address, only one of the other family",
+     "Start all nodes with the same -proto_dist, which is inet6_tcp for IPv6"},
     {:name_loopback, :warning,
      "its heartbeats come from {heard_from}, but its name leads to the loopback, and {obstacle}",
-     "Correct /etc/hosts on this host, set resolve: true with a secret, or name the node by an address that other hosts can reach"},
+     "Correct /etc/hosts on this host, set resolve: true with a secret, or name the node by an address that other hosts can reach (#{@by_address})"},
     {:name_elsewhere, :warning,
      "its heartbeats come from {heard_from}, but its name leads to {address}, and {obstacle}",
      "If these are two different hosts, correct the node's name, the DNS or /etc/hosts"},
@@ -142,6 +146,8 @@ defmodule NativeGossip.Diagnosis.Table do
      "this node keeps closing the connection, and `global` logged no reason",
      "Look for calls to Node.disconnect/1, for example in another libcluster strategy. " <>
        "If Logger hides warnings, it may still be `global`"},
+    {:unstable, :warning, "it keeps ending",
+     "Give all nodes the same net_ticktime. Then read the other node's log, and look for crashes and for firewalls that drop idle connections"},
     {:timed_out, :warning,
      "Erlang gave up after {timeout_ms}, although {endpoint} answers a probe",
      "Check that the other node can connect back, then look for slow DNS lookups and overloaded hosts"},
@@ -162,7 +168,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:name_forms, :warning, "some nodes have long names ({long}), others short ones ({short})",
      "Start all nodes with --name, or all with --sname"},
     {:not_connected, :warning, "unable to connect to {node}, although its heartbeats arrive",
-     "If this lasts, NativeGossip.Probe.run/1 finds the cause. By default, the strategy runs it for you"},
+     "If this lasts, NativeGossip.Probe.run/1 looks for the cause"},
     {:hears_nobody, :warning, "{node} doesn't hear any other node",
      "Check its secret, its multicast_if, and that its firewall lets UDP in"},
     {:heard_by_nobody, :warning, "no other node hears {node}",
@@ -174,7 +180,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:apart, :warning, "no heartbeats pass between {node} and {others}",
      "Compare their options, then test the path with a doctor on both hosts (options answer and to)"},
     {:lossy, :warning, "{missing} of {of} packets from {sender} were lost",
-     "Unless the link was down for a while, look for a bad cable, a full queue or weak Wi-Fi"},
+     "Look for a bad cable, a full queue or weak Wi-Fi"},
     {:multicast_lost, :warning, "{host} receives unicast, but not packets sent to {target}",
      "Check the firewalls and the switch (IGMP snooping needs a querier), or use seeds"},
     {:unicast_lost, :warning, "{host} receives packets sent to {target}, but not unicast",
@@ -200,14 +206,17 @@ defmodule NativeGossip.Diagnosis.Table do
        "Then test the path with a doctor on both hosts (options answer and to)"}
   ]
 
-  @config [
+  @seeds [
     {:seeds, :warning, "can't reach {failing} of {of} seeds, including {some}: {text}",
      "Check that nodes run there, then the routes and the firewalls"},
     {:seed_unresolved, :warning, "can't resolve the seed {name}: {reason}",
      "Correct the option seeds or the DNS"},
     {:seeds_cut, :warning,
      "the seeds have more than {max} addresses, and the rest get no heartbeats",
-     "List fewer hosts, or a broadcast address"},
+     "List fewer hosts, or a broadcast address"}
+  ]
+
+  @options [
     {:unknown_option, :warning, "the option {option} is unknown, and has no effect", "Remove it"},
     {:repeated_option, :warning,
      "the option {option} is given more than once, and the first value counts",
@@ -228,13 +237,15 @@ defmodule NativeGossip.Diagnosis.Table do
      "If it comes from a file, apply String.trim/1 on all nodes"},
     {:secret_several_lines, :warning, "a secret has several lines",
      "Check that its variable or file doesn't contain other output of a command"},
+    {:secret_documented, :warning, "a secret comes from a published example",
+     "Generate one with `mix native_gossip.gen.secret`"},
     {:secret_short, :warning, "a secret is shorter than 16 bytes, so it can be guessed offline",
      "Generate one with `mix native_gossip.gen.secret`"},
     {:cookie_weak, :warning, "the cookie looks generated by Erlang, which makes it easy to crack",
      "Set your own on all nodes (`openssl rand -hex 32`), or set authentication: :required"}
   ]
 
-  @type group :: :host | :packets | :connection | :network | :config
+  @type group :: :host | :packets | :connection | :network | :config | :options
   @type row :: {code :: atom, :info | :warning, seen :: String.t(), fix :: String.t()}
 
   # The specs would otherwise have to repeat every code.
@@ -245,8 +256,9 @@ defmodule NativeGossip.Diagnosis.Table do
   def rows(:packets), do: @packets
   def rows(:connection), do: @connection
   def rows(:network), do: @network
-  def rows(:config), do: @config
-  def rows(:all), do: @host ++ @packets ++ @connection ++ @network ++ @config
+  def rows(:config), do: @seeds ++ @options
+  def rows(:options), do: @options
+  def rows(:all), do: @host ++ @packets ++ @connection ++ @network ++ rows(:config)
 
   @spec codes(group | :all) :: [atom]
   def codes(group), do: Enum.map(rows(group), &elem(&1, 0))
@@ -280,6 +292,10 @@ defmodule NativeGossip.Diagnosis.Table do
   def advice(:name_unresolved, %{resolver: module}) when module != nil,
     do:
       "For the option resolve, #{inspect(module)} has to delegate address_please/3 to NativeGossip.Epmd"
+
+  def advice(code, %{fixed_port?: true}) when code in [:other_node, :port_refused],
+    do:
+      "Give all nodes the same -erl_epmd_port and each its own address, then check the firewalls"
 
   def advice(_code, _facts), do: nil
 

@@ -1,39 +1,29 @@
 defmodule NativeGossip.Diagnosis.Witness do
   @moduledoc false
-  # Keeps the last reason that Erlang gave for each node that isn't connected. `:net_kernel.connect_node/1` only returns
+  # Passes what Erlang says about failing connections on to `Causes`. `:net_kernel.connect_node/1` only returns
   # false, but the process that sets up the connection exits with the reason. Some reasons are also logged, even if it was
   # the other node that tried to connect.
 
   use GenServer
 
-  # In ms. Attempts come every 30 s, so an older reason is out of date.
-  @valid 120_000
+  alias NativeGossip.Diagnosis.Causes
 
-  # Strangers who try to connect are logged, too.
-  @max_nodes 1_000
+  # If two nodes dial each other, only one attempt gives the cause. So for this long, a vaguer reason doesn't replace it.
+  @crossing_ms 10_000
 
   # In ms. How long to look for the process that sets up a connection, which begins at once unless net_kernel is busy.
   @pauses [0, 0, 0, 0, 1, 1, 2, 3, 5, 8, 13, 21]
 
   # What dist_util and global log, in OTP 25 to 29.
+  @cookie {:cookie, "challenge reply rejected"}
   @logged [
-    {"Invalid challenge reply", :cookie},
-    {"since it cannot handle", :old_release},
-    {"overlapping partitions", :kept_apart}
+    {"Invalid challenge reply", :attempt, @cookie},
+    {"since it cannot handle", :attempt, {:old_release, nil}},
+    {"overlapping partitions", :global, true}
   ]
-
-  @type reason :: {proven_cause :: atom, details :: term}
 
   @spec start_link(term) :: GenServer.on_start()
   def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
-
-  @doc "Returns why the node isn't connected, as far as Erlang said so lately."
-  @spec last(node) :: reason | nil
-  def last(node) do
-    GenServer.call(__MODULE__, {:last, node})
-  catch
-    :exit, _ -> nil
-  end
 
   @doc "Keeps the reason if the calling process, which is about to connect to the node, doesn't succeed."
   @spec observe(node) :: observer :: pid
@@ -42,9 +32,10 @@ defmodule NativeGossip.Diagnosis.Witness do
     spawn(fn -> Node.alive?() && find_setup(node, Process.monitor(caller), @pauses) end)
   end
 
-  @doc "Keeps a reason."
-  @spec note(node, reason) :: :ok
-  def note(node, reason), do: GenServer.cast(__MODULE__, {:note, node, reason})
+  defp note(node, {proven, _} = reason) do
+    {known, _} = Causes.get(node, :attempt, @crossing_ms) || {nil, nil}
+    if proven || !known, do: Causes.put(node, :attempt, reason)
+  end
 
   defp find_setup(_node, _caller, []), do: :ok
 
@@ -83,14 +74,17 @@ defmodule NativeGossip.Diagnosis.Witness do
   # then closes the connection, it rejects the digest.
   defp explain({:recv_challenge_ack_failed, reason})
        when reason in [:bad_cookie, {:error, :closed}],
-       do: {:cookie, nil}
+       do: @cookie
 
-  defp explain({:recv_challenge_reply_failed, :bad_cookie}), do: {:cookie, nil}
-  defp explain({:recv_status_failed, :not_allowed}), do: {:not_allowed, nil}
+  defp explain({:recv_challenge_reply_failed, :bad_cookie}), do: @cookie
+  defp explain({:recv_status_failed, :not_allowed}), do: {:not_allowed, :not_allowed}
   defp explain({:check_dflags_failed, missing}), do: {:old_release, missing}
 
   defp explain({:ssl_connect_failed, _, _, {:error, {:tls_alert, {_, text}}}}),
     do: {:tls_both, "#{text}"}
+
+  defp explain({:ssl_connect_failed, _, _, {:error, reason}}) when is_tuple(reason),
+    do: {:tls_both, without_values(reason)}
 
   defp explain({_step, {:error, {:tls_alert, {_, text}}}}), do: {:tls_both, "#{text}"}
 
@@ -98,7 +92,21 @@ defmodule NativeGossip.Diagnosis.Witness do
   defp explain({{:badmatch, {:error, reason}}, [{:inet_tls_dist, _, _, _} | _]}),
     do: {:tls_both, "#{reason} by the other node, as when it rejects a certificate"}
 
-  defp explain(reason), do: {nil, reason}
+  defp explain(reason) when reason in [:normal, :shutdown, :remarked], do: {nil, nil}
+  defp explain(reason), do: {nil, without_values(reason)}
+
+  # A reason may quote TLS options or a stack trace, and with them a key or its password.
+  defp without_values(term) when is_atom(term), do: term
+
+  defp without_values([first | _] = list) when not is_integer(first) and length(list) > 0,
+    do: Enum.map(list, &without_values/1)
+
+  defp without_values({_module, _function, arguments, _location}) when is_list(arguments), do: :_
+
+  defp without_values(tuple) when is_tuple(tuple),
+    do: tuple |> Tuple.to_list() |> Enum.map(&without_values/1) |> List.to_tuple()
+
+  defp without_values(_value), do: :_
 
   # A handler of `:logger`, called by the process that logs. `:logger` removes handlers that raise.
   @doc false
@@ -110,9 +118,9 @@ defmodule NativeGossip.Diagnosis.Witness do
   defp read(format, args) do
     format = IO.chardata_to_string(format)
 
-    with {_, cause} <- Enum.find(@logged, fn {words, _} -> String.contains?(format, words) end),
+    with {_, kind, fact} <- Enum.find(@logged, &String.contains?(format, elem(&1, 0))),
          node when node != nil <- Enum.find(args, &(is_atom(&1) and &1 != node())),
-         do: note(node, {cause, nil})
+         do: Causes.put(node, kind, fact)
 
     :ok
   rescue
@@ -124,43 +132,21 @@ defmodule NativeGossip.Diagnosis.Witness do
     # So that terminate/2 is called.
     Process.flag(:trap_exit, true)
     _ = :logger.add_handler(__MODULE__, __MODULE__, %{level: :warning})
-    :ok = :net_kernel.monitor_nodes(true, node_type: :all)
-    {:ok, %{}}
+    :ok = :net_kernel.monitor_nodes(true, [:nodedown_reason, node_type: :all])
+    {:ok, Causes.new()}
   end
 
   @impl GenServer
-  def handle_cast({:note, node, {proven, _} = reason}, reasons) do
-    # Two nodes may dial each other, and only one attempt tells the cause.
-    if proven == nil and match?({cause, _} when cause != nil, valid(reasons[node])) do
-      {:noreply, reasons}
-    else
-      reasons = if map_size(reasons) < @max_nodes, do: reasons, else: %{}
-      {:noreply, Map.put(reasons, node, {reason, now()})}
+  def handle_info(message, table) do
+    case message do
+      {:nodeup, node, _info} -> Causes.put(node, :attempt, nil)
+      {:nodedown, node, info} -> Causes.put(node, :ending, without_values(info[:nodedown_reason]))
+      _stray -> :ok
     end
+
+    {:noreply, table}
   end
 
-  def handle_cast(_, reasons), do: {:noreply, reasons}
-
   @impl GenServer
-  def handle_call({:last, node}, _from, reasons), do: {:reply, valid(reasons[node]), reasons}
-  def handle_call(_, _from, reasons), do: {:reply, {:error, :unknown_call}, reasons}
-
-  # A connection disproves every reason, except that `global` keeps closing it.
-  @impl GenServer
-  def handle_info({:nodeup, node, _info}, reasons) do
-    case valid(reasons[node]) do
-      {:kept_apart, _} -> {:noreply, reasons}
-      _other -> {:noreply, Map.delete(reasons, node)}
-    end
-  end
-
-  def handle_info(_, reasons), do: {:noreply, reasons}
-
-  @impl GenServer
-  def terminate(_reason, _reasons), do: :logger.remove_handler(__MODULE__)
-
-  defp valid({reason, at}), do: if(now() - at < @valid, do: reason)
-  defp valid(nil), do: nil
-
-  defp now, do: System.monotonic_time(:millisecond)
+  def terminate(_reason, _table), do: :logger.remove_handler(__MODULE__)
 end

@@ -36,7 +36,7 @@ defmodule NativeGossip.Doctor.Exchange do
           missing: non_neg_integer
         }
 
-  @doc "Sends a packet to the group with a TTL of 0, so that only this host gets it."
+  @doc "Sends a packet to the group with a TTL of 0, so that only this host gets it. A broadcast reaches the LAN."
   @spec send_to_self(Options.t(), Status.membership()) :: :ok | {:unsent, term} | :untested
   def send_to_self(options, interface) do
     # Whether Windows returns such a packet is unknown, so silence would prove nothing there.
@@ -59,7 +59,6 @@ defmodule NativeGossip.Doctor.Exchange do
     with {:ok, address} <- :inet.getaddr(String.to_charlist(host), family),
          {:ok, socket} <- open(options) do
       run = :crypto.strong_rand_bytes(15)
-      interfaces = if options.broadcast_only, do: [:any], else: interfaces
 
       sent =
         for round <- 1..@rounds, tag = <<run::binary, round>> do
@@ -157,8 +156,9 @@ defmodule NativeGossip.Doctor.Exchange do
     _error -> {:error, :enotsup}
   end
 
-  defp send_to_group(socket, packet, options, :any),
-    do: :socket.sendto(socket, packet, sockaddr(options.multicast_addr, options.port))
+  defp send_to_group(socket, packet, options, interface)
+       when options.broadcast_only or interface == :any,
+       do: :socket.sendto(socket, packet, sockaddr(options.multicast_addr, options.port))
 
   defp send_to_group(socket, packet, options, interface) do
     {level, id} = selector(interface)

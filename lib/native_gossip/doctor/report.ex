@@ -4,7 +4,7 @@ defmodule NativeGossip.Doctor.Report do
 
     * `findings`: what keeps nodes from meeting, causes first. Each has the fields of `NativeGossip.Finding`, and the
       deprecated `kind`, `cause`, `expected` and `remedy`.
-    * `notes`: findings about the configuration. They don't make the report fail.
+    * `notes`: findings about the configuration, and about other clusters on the network. They don't make the report fail.
     * `facts`: what the doctor observed, for debugging. The keys may change.
   """
 
@@ -40,20 +40,19 @@ defmodule NativeGossip.Doctor.Report do
     alone? = remote == [] and length(local) <= if(facts.status.node, do: 0, else: 1)
     found = if alone?, do: Rules.alone(found), else: found
 
-    {notes, findings} =
-      found |> Enum.uniq() |> Finding.sort() |> Enum.split_with(&(&1.code in @config))
+    # Packets with another secret are only harmless if this host has peers.
+    foreign? = &(not alone? and &1.level == :info and elem(Table.row(&1.code), 1) == :warning)
+    found = found |> Enum.uniq() |> Finding.sort()
+    {notes, findings} = Enum.split_with(found, &(&1.code in @config or foreign?.(&1)))
 
     %__MODULE__{facts: facts, findings: Enum.map(findings, &Doctor.Finding.from/1), notes: notes}
   end
 
-  # The doctor's probes are newer than the topology's.
-  defp of_status(%{status: status, probes: probes}) do
-    probed = Enum.map(probes, &["#{&1.node}"])
-
-    Enum.reject(
-      status.findings,
-      &(&1.code == :alone or (&1.code in @connection and &1.nodes in probed))
-    )
+  # The doctor's probes are newer than the topology's, and a node that isn't heard any more has stopped.
+  defp of_status(%{status: status, probes: probes, nodes: peers}) do
+    unprobed = Enum.map(peers, &[&1.name]) -- Enum.map(probes, &["#{&1.node}"])
+    outdated? = &(&1.code in @connection and &1.nodes not in unprobed)
+    Enum.reject(status.findings, &(&1.code == :alone or outdated?.(&1)))
   end
 
   # As for a node: with IPv6, one interface that can send is enough, unless the user listed them.
@@ -66,8 +65,9 @@ defmodule NativeGossip.Doctor.Report do
   defp of_interface(%{echo: {:unsent, posix}} = interface, target, _remote),
     do: [Finding.new(:send_by, [target: target, interface: interface] ++ error(posix))]
 
-  defp of_interface(%{echo: :unheard} = interface, {group, _port}, _remote),
-    do: [Finding.new(:no_echo, group: group, interface: interface)]
+  defp of_interface(%{echo: :unheard} = interface, {group, _port}, remote)
+       when remote == [] or interface.address != group,
+       do: [Finding.new(:no_echo, group: group, interface: interface)]
 
   defp of_interface(%{multicast?: false} = interface, _target, [] = _remote),
     do: [Finding.new(:no_multicast, interface: interface)]
@@ -85,9 +85,12 @@ defmodule NativeGossip.Doctor.Report do
 
   defp of_probes(%{probes: probes} = facts, local) do
     harmless = [:reachable | if(facts.ours, do: [], else: needs_flags(probes, local))]
-    failed = for probe <- probes, probe.cause not in harmless, do: Probe.finding(probe)
+
+    failed =
+      for probe <- probes, probe.cause not in harmless, do: Rules.of_probe(probe, facts.failing)
+
     hidden = for %{facts: %{published?: false}, node: node} <- probes, do: "#{node}"
-    failed ++ Enum.map(hidden, &Finding.new(:hidden, node: &1))
+    Enum.concat(failed) ++ Enum.map(hidden, &Finding.new(:hidden, node: &1))
   end
 
   # A VM without a name lacks the nodes' flags. They may all use TLS, and if a node on this host runs without epmd, the

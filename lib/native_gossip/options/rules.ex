@@ -8,6 +8,7 @@ defmodule NativeGossip.Options.Rules do
   # In bytes. Anyone who records a heartbeat can test guesses offline, and there is no key stretching: a secret needs
   # the 128 bits of 16 random bytes.
   @short_secret 16
+  @documented ~w(somepassword choose-one choose-another old new)
 
   @typedoc "An option that doesn't fit the others, what was expected, and what was given."
   @type conflict :: {option :: atom, expected :: String.t(), given :: String.t()}
@@ -71,6 +72,8 @@ defmodule NativeGossip.Options.Rules do
     # Random bytes may contain anything.
     texts = Enum.filter(secrets, &String.valid?/1)
     several_lines? = Enum.any?(texts, &(String.trim(&1) =~ "\n"))
+    documented? = Enum.any?(texts, &(String.trim(&1) in @documented))
+    short? = Enum.any?(secrets, &(byte_size(&1) < @short_secret))
     padded? = Enum.any?(texts, &(String.trim(&1) != &1))
 
     [
@@ -78,7 +81,8 @@ defmodule NativeGossip.Options.Rules do
       {%{warning: :secret_nil}, Keyword.fetch(config, :secret) == {:ok, nil}},
       {%{warning: :secret_several_lines}, several_lines?},
       {%{warning: :secret_padded}, padded? and not several_lines?},
-      {%{warning: :secret_short}, Enum.any?(secrets, &(byte_size(&1) < @short_secret))}
+      {%{warning: :secret_documented}, documented?},
+      {%{warning: :secret_short}, short? and not documented?}
     ]
   end
 

@@ -82,14 +82,11 @@ defmodule NativeGossip.Options.Type do
     parsed = Enum.map(values, &parse(type, &1))
 
     cond do
-      error = List.keyfind(parsed, :error, 0) ->
-        error
-
-      values != [] and length(values) <= max ->
-        {:ok, for({:ok, value} <- parsed, uniq: true, do: value)}
-
-      true ->
-        {:error, given}
+      error = List.keyfind(parsed, :error, 0) -> error
+      values == [] or length(values) > max -> {:error, given}
+      # Each secret has its place in the readiness.
+      type == :secret -> {:ok, values}
+      true -> {:ok, Enum.uniq(Keyword.values(parsed))}
     end
   end
 

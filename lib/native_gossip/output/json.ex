@@ -46,8 +46,9 @@ defmodule NativeGossip.Output.Json do
   defp escape(character) when character in [?", ?\\], do: <<?\\, character>>
 
   # JavaScript takes the last two for line breaks.
-  defp escape(character) when character < 32 or character in [127, 0x2028, 0x2029],
-    do: "\\u" <> Base.encode16(<<character::16>>)
+  defp escape(character)
+       when character < 32 or character in 127..159 or character in [0x2028, 0x2029],
+       do: "\\u" <> Base.encode16(<<character::16>>)
 
   defp escape(character), do: <<character::utf8>>
 end

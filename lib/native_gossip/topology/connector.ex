@@ -4,8 +4,7 @@ defmodule NativeGossip.Topology.Connector do
   # limits their number. The owner traps exits and passes unknown messages to `ended/2`.
 
   alias Cluster.Strategy.State
-  alias NativeGossip.Native
-  alias NativeGossip.Diagnosis.Witness
+  alias NativeGossip.Diagnosis.{Causes, Witness}
   alias NativeGossip.Output.Log
   alias NativeGossip.Topology.Distribution
 
@@ -14,99 +13,53 @@ defmodule NativeGossip.Topology.Connector do
   @steps 4
 
   @enforce_keys [:cluster, :deadline]
-  defstruct @enforce_keys ++ [attempts: %{}, refs: %{}]
+  defstruct @enforce_keys ++ [attempts: %{}]
 
-  @opaque t :: %__MODULE__{}
+  @type t :: %__MODULE__{attempts: %{reference => node}}
 
-  @doc """
-  Tests set the `:deadline` of an attempt, in ms.
-  """
-  @spec new(State.t(), keyword) :: t
-  def new(%State{} = cluster, options \\ []) do
-    deadline = Keyword.get(options, :deadline, @steps * Distribution.setup_time())
-    %__MODULE__{cluster: %{cluster | config: []}, deadline: deadline}
-  end
+  @spec new(State.t()) :: t
+  def new(cluster),
+    do: %__MODULE__{cluster: cluster, deadline: @steps * Distribution.setup_time()}
 
-  @doc """
-  How many attempts are in flight.
-  """
-  @spec in_flight(t) :: non_neg_integer
-  def in_flight(connector), do: map_size(connector.attempts)
-
-  @doc """
-  Connects to a node, unless an attempt is already in flight. Its end will be reported.
-  """
   @spec start(t, node) :: t
-  def start(%{refs: refs} = connector, node) when is_map_key(refs, node), do: connector
-
   def start(connector, node) do
-    %Task{ref: ref, pid: pid} = Task.async(__MODULE__, :attempt, [connector.cluster, node])
-    timer = Process.send_after(self(), {__MODULE__, :overdue, ref}, connector.deadline)
-    attempt = %{node: node, pid: pid, timer: timer, noticed: nil}
-
-    %{
-      connector
-      | attempts: Map.put(connector.attempts, ref, attempt),
-        refs: Map.put(connector.refs, node, ref)
-    }
+    task = Task.async(__MODULE__, :attempt, [connector.cluster, node])
+    _ = Process.send_after(self(), {:overdue, task}, connector.deadline)
+    put_in(connector.attempts[task.ref], node)
   end
 
-  @doc """
-  Notes a :nodeup or :nodedown for the outcome of the attempt in flight. Returns `:settled` if there is none.
-  """
-  @spec notice(t, node, Native.outcome()) :: {:unsettled, t} | :settled
-  def notice(connector, node, change) do
-    case connector.refs do
-      %{^node => ref} -> {:unsettled, put_in(connector.attempts[ref].noticed, change)}
-      %{} -> :settled
-    end
+  @doc "Ignores the outcome of an attempt that a :nodeup or :nodedown has overtaken."
+  @spec forget(t, node) :: t
+  def forget(connector, node),
+    do: %{connector | attempts: Map.reject(connector.attempts, &match?({_, ^node}, &1))}
+
+  @doc "Returns the node and the outcome if this message ends an attempt."
+  @spec ended(t, message :: term) :: {node, :connected | :unreachable} | nil
+  def ended(%{attempts: attempts}, {ref, :ok}) when is_map_key(attempts, ref),
+    do: {attempts[ref], :connected}
+
+  def ended(%{attempts: attempts}, {:DOWN, ref, _, _, _}) when is_map_key(attempts, ref),
+    do: {attempts[ref], :unreachable}
+
+  def ended(_connector, message) do
+    with {:overdue, %Task{pid: pid}} <- message, do: Process.exit(pid, :kill)
+    nil
   end
-
-  @doc """
-  Whether this message says that an attempt has ended, and how.
-  """
-  @spec ended(t, message :: term) :: {node, Native.outcome(), t} | :not_ours
-  def ended(%{attempts: attempts} = connector, {ref, result}) when is_map_key(attempts, ref) do
-    finish(connector, ref, if(result == :ok, do: :connected, else: :unreachable))
-  end
-
-  def ended(%{attempts: attempts} = connector, {:DOWN, ref, :process, _pid, _reason})
-      when is_map_key(attempts, ref) do
-    finish(connector, ref, :unreachable)
-  end
-
-  def ended(%{attempts: attempts} = connector, {__MODULE__, :overdue, ref})
-      when is_map_key(attempts, ref) do
-    Process.exit(attempts[ref].pid, :kill)
-    finish(connector, ref, :unreachable)
-  end
-
-  def ended(_connector, _message), do: :not_ours
-
-  defp finish(connector, ref, result) do
-    {attempt, attempts} = Map.pop!(connector.attempts, ref)
-    true = Process.demonitor(ref, [:flush])
-    _ = Process.cancel_timer(attempt.timer)
-    refs = Map.delete(connector.refs, attempt.node)
-
-    {attempt.node, outcome(result, attempt.noticed),
-     %{connector | attempts: attempts, refs: refs}}
-  end
-
-  defp outcome(:connected, ended) when ended in [:down, :timed_out], do: ended
-  defp outcome(:unreachable, :connected), do: :connected
-  defp outcome(result, _noticed), do: result
 
   @doc "Runs in the task."
   @spec attempt(State.t(), node) :: :ok | {:error, term}
   def attempt(%State{topology: topology, connect: connect, list_nodes: list_nodes}, node) do
     Log.drop_libcluster_lines()
-    connect = {__MODULE__, :connect, [connect]}
-    Cluster.Strategy.connect_nodes(topology, connect, list_nodes, [node])
+
+    Cluster.Strategy.connect_nodes(topology, {__MODULE__, :connect, [connect]}, list_nodes, [node])
   catch
     kind, reason ->
-      words = Exception.format_banner(kind, reason, __STACKTRACE__)
-      Witness.note(node, {:connect_crashed, words})
+      Causes.put(
+        node,
+        :attempt,
+        {:connect_crashed, Exception.format_banner(kind, reason, __STACKTRACE__)}
+      )
+
       :erlang.raise(kind, reason, __STACKTRACE__)
   end
 

@@ -19,4 +19,20 @@ defmodule NativeGossip.Topology.Distribution do
     # That function isn't documented.
     _error -> Application.get_env(:kernel, :epmd_module, :erl_epmd)
   end
+
+  @doc "The value of `-proto_dist`. Given twice, OTP 25 and 26 ignore it."
+  @spec proto_dist() :: String.t()
+  def proto_dist do
+    case {:init.get_argument(:proto_dist), System.otp_release()} do
+      {{:ok, [[name | _] | again]}, otp} when again == [] or otp >= "27" -> "#{name}"
+      _default -> "inet_tcp"
+    end
+  end
+
+  @doc "Whether this node is hidden. The persistent term isn't documented, but also covers `:net_kernel.start/2`."
+  @spec hidden?() :: boolean
+  def hidden? do
+    by_flag = if :init.get_argument(:hidden) == :error, do: :normal, else: :hidden
+    :persistent_term.get({:net_kernel, :publish_type}, by_flag) == :hidden
+  end
 end
