@@ -4,7 +4,7 @@ defmodule NativeGossip.Test.Lan do
 
   The nodes have Erlang's default settings. A test that has to prove who dialled passes `connect_all: false`.
   """
-  alias NativeGossip.Dev.{Beam, Epmd, Inside, Mesh}
+  alias NativeGossip.Dev.{Beam, Epmd, Inside}
   alias NativeGossip.Test.{Network, Requirement}
 
   @epmd_port 4369
@@ -94,14 +94,13 @@ defmodule NativeGossip.Test.Lan do
   @spec lines(Beam.t()) :: [String.t()]
   def lines(beam), do: for({_, "[libcluster:lan] " <> line} <- Beam.logs(beam), do: line)
 
-  @doc "Ends the connections among these nodes, from both sides."
+  @doc "Ends the connections among these nodes, from both sides. Nodes that hear each other are back at once."
   @spec disconnect([Beam.t()]) :: :ok
   def disconnect(beams) do
     for one <- beams, other <- beams, one != other do
       Beam.call(one, Node, :disconnect, [other.name])
     end
 
-    %{} = Mesh.await_none(beams)
     :ok
   end
 
