@@ -41,6 +41,7 @@ defmodule NativeGossip.Bench do
   @callback run(arguments) :: Table.t() | [Table.t()]
 
   @doc "All benchmarks, in the order in which they run."
+  @dialyzer {:no_underspecs, all: 0}
   @spec all :: [module, ...]
   def all, do: @benchmarks
 

@@ -103,7 +103,7 @@ defmodule NativeGossip.Bench.Formation do
     _ = all(beams, Encounters, :fetch, [length(beams) - 2])
     %{} = Mesh.await(beams, within: @within_ms)
     whole_at = beams |> all(Encounters, :changed_at, []) |> Enum.max()
-    beams |> Enum.map(&Task.async(Beam, :stop, [&1])) |> Task.await_many(:infinity)
+    _ = beams |> Enum.map(&Task.async(Beam, :stop, [&1])) |> Task.await_many(:infinity)
     whole_at - at
   end
 

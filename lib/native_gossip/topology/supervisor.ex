@@ -3,7 +3,8 @@ defmodule NativeGossip.Topology.Supervisor do
   # The processes that work for one strategy. Helpers restart without a break in the heartbeats. The loop doesn't: after
   # a panic its Rust state can't be trusted, so its end stops this supervisor, and the strategy with it.
 
-  use Supervisor
+  # Before Elixir 1.15, `Supervisor` has no `auto_shutdown`.
+  @behaviour :supervisor
 
   alias NativeGossip.Topology.{Directory, Loop, Reporter}
 
@@ -13,12 +14,7 @@ defmodule NativeGossip.Topology.Supervisor do
   @impl true
   def init({entry, helpers}) do
     loop = Map.merge(Loop.child_spec(entry), %{restart: :temporary, significant: true})
-    children = [{Reporter, entry}, loop | helpers]
-
-    {:ok, {flags, children}} =
-      Supervisor.init(children, strategy: :one_for_one, max_restarts: 100)
-
-    # Supervisor.init/2 only takes this option since Elixir 1.15.
-    {:ok, {Map.put(flags, :auto_shutdown, :any_significant), children}}
+    children = Enum.map([{Reporter, entry}, loop | helpers], &Supervisor.child_spec(&1, []))
+    {:ok, {%{intensity: 100, period: 5, auto_shutdown: :any_significant}, children}}
   end
 end
