@@ -109,11 +109,11 @@ impl<R: CryptoRng> Node<R> {
 
     /// Takes note of a connection that began, failed or ended.
     pub fn report(&mut self, now: Now, node: &NodeName, report: Report) {
-        let peers = &self.engine.peers;
-        if report == Report::Connected && !peers.is_up(node) && peers.is_outside_group(node) {
+        let was_up = self.engine.peers.is_up(node);
+        self.engine.report(now.time, node, report);
+        if !was_up && self.engine.peers.is_up(node) && self.engine.peers.is_outside_group(node) {
             self.engine.greet(now.time);
         }
-        self.engine.report(now.time, node, report);
         self.log_events(now.time);
     }
 

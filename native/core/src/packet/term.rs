@@ -12,6 +12,7 @@ const ATOM: u8 = 100;
 const MAX_DEPTH: usize = 32;
 
 /// Returns the atom at the start, and what follows it.
+#[inline(always)] // Twice for every heartbeat.
 pub(super) fn read_atom(bytes: &[u8]) -> Option<(Cow<'_, str>, &[u8])> {
     let (tag, rest) = bytes.split_first()?;
     let (len, rest) = match *tag {
