@@ -58,6 +58,7 @@ fn report(
 ) -> NifResult<Atom> {
     let report = match outcome.atom_to_string()?.as_str() {
         "connected" => Report::Connected,
+        "watched" => Report::Watched,
         "unreachable" => Report::Unreachable,
         "down" => Report::Down,
         "timed_out" => Report::TimedOut,

@@ -47,6 +47,8 @@ const DAY: Duration = Duration::from_secs(86_400);
 pub enum Report {
     /// The peer is connected, whichever side dialled.
     Connected,
+    /// Like `Connected`, and the end of this connection will be reported even with the user's own functions.
+    Watched,
     Unreachable,
     Down,
     /// Like `Down`, because the ticks of the connection timed out.
@@ -120,7 +122,7 @@ impl Peers {
                 peer.failures = Failures::default();
                 peer.dialable = Dialable::default();
                 // With the user's own functions, no report may ever come.
-                if peer.is_up() && self.refresh_interval.is_some() {
+                if matches!(peer.state, State::Up { is_watched: false, .. }) {
                     self.dials.cancel(peer.state.turn(), node);
                     events.extend(peer.disconnect(now, node, DisconnectReason::Silent));
                 }

@@ -26,8 +26,10 @@ pub(super) enum State {
         yields_since: Option<Time>,
     },
     Dialling,
-    /// From `recheck_at` on, a heartbeat makes us ask whether it is still connected.
+    /// From `recheck_at` on, a heartbeat makes us ask whether it is still connected. The end of a watched connection
+    /// is reported.
     Up {
+        is_watched: bool,
         since: Time,
         recheck_at: Option<Time>,
     },
@@ -133,8 +135,9 @@ impl Peer {
     ) -> Option<Event> {
         let since = self.up_since().unwrap_or(now);
         match report {
-            Report::Connected => {
-                self.state = State::Up { since, recheck_at };
+            Report::Connected | Report::Watched => {
+                let is_watched = report == Report::Watched || recheck_at.is_none();
+                self.state = State::Up { is_watched, since, recheck_at };
                 self.failures.connected();
                 self.log(Logged::Connected).then(|| Event::PeerConnected(node.clone()))
             }

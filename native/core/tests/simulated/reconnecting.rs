@@ -107,6 +107,16 @@ fn a_dead_peer_whose_end_is_never_reported_makes_room_for_a_new_one() {
 }
 
 #[test]
+fn a_silent_peer_whose_end_will_be_reported_stays_connected() {
+    let config = Config { refresh_interval: Some(secs(5)), ..Config::default() };
+    let mut cluster = settle(Cluster::new(2, &config, 1), 1);
+    cluster.split(|host| host);
+    cluster.report(0, 1, Report::Watched);
+    cluster.pass(secs(600));
+    assert_eq!(cluster.peer(0).state, PeerState::Connected);
+}
+
+#[test]
 fn a_node_that_left_and_restarts_with_a_wrong_clock_does_not_stay_left() {
     for config in [signing(), required()] {
         let mut cluster = Cluster::new(2, &config, 1);
