@@ -13,7 +13,8 @@ defmodule NativeGossip.MixProject do
       # 1.15.0 drops a project's own compiler from the code path: every `mix compile` after the first fails.
       elixir: "~> 1.14.0 or >= 1.15.1",
       description: "The gossip strategy of libcluster with its network half in Rust",
-      compilers: Mix.compilers() ++ [:native_gossip],
+      # Once the .app file is written, Mix takes a dependency for compiled.
+      compilers: List.delete(Mix.compilers(), :app) ++ [:native_gossip, :app],
       elixirc_paths: elixirc_paths(Mix.env()),
       test_ignore_filters: [&String.starts_with?(&1, ["test/release/", "test/stand_ins/"])],
       start_permanent: Mix.env() == :prod,
@@ -46,7 +47,7 @@ defmodule NativeGossip.MixProject do
   defp libcluster_from_path_hex_or_stand_in do
     cond do
       path = libcluster_path() -> [{:libcluster, path: path}]
-      Code.ensure_loaded?(Hex) -> [{:libcluster, "~> 3.3"}, {:telemetry, "~> 1.0"}, ex_doc()]
+      Code.ensure_loaded?(Hex) -> from_hex()
       developing?() -> [{:libcluster, path: stand_in()}]
       true -> Mix.raise(no_libcluster())
     end
@@ -84,7 +85,14 @@ defmodule NativeGossip.MixProject do
     """
   end
 
-  defp ex_doc, do: {:ex_doc, "~> 0.34", only: :dev, runtime: false}
+  defp from_hex do
+    [
+      {:libcluster, "~> 3.3"},
+      {:telemetry, "~> 1.0"},
+      {:phoenix_live_dashboard, "~> 0.8", optional: true},
+      {:ex_doc, "~> 0.34", only: :dev, runtime: false}
+    ]
+  end
 
   # `mix docs`, where Hex is installed.
   defp docs do
@@ -100,7 +108,7 @@ defmodule NativeGossip.MixProject do
       extras:
         ["README.md"] ++
           guides ++ internals ++ ~w(CHANGELOG.md LICENSE-MIT LICENSE-APACHE THIRD-PARTY.md),
-      assets: %{"docs/performance" => "performance"},
+      assets: %{"docs/performance" => "performance", "docs/images" => "docs/images"},
       groups_for_extras: [Guides: guides, Internals: internals],
       # In dev the demo and the benchmark are compiled as well.
       filter_modules: ~r/^Elixir\.(Mix|NativeGossip(?!\.(Dev|Demo|Bench|Test)))/

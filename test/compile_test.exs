@@ -43,6 +43,14 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
       on_exit(fn -> File.cd!(previous) end)
     end
 
+    test "that fails to build leaves no .app file" do
+      app = "_build/lib/native_gossip/ebin/native_gossip.app"
+      File.write!(app, "of an earlier build")
+      System.put_env("NATIVE_GOSSIP_BUILD", "1")
+      assert_raise Mix.Error, fn -> NativeGossip.run([]) end
+      refute File.exists?(app)
+    end
+
     test "installs only the library for the system that is compiled for" do
       for target <- ~w(x86_64-unknown-linux-gnu aarch64-unknown-linux-musl) do
         System.put_env("CARGO_BUILD_TARGET", target)

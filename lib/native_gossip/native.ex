@@ -1,7 +1,8 @@
 defmodule NativeGossip.Native do
   @moduledoc false
   # The NIFs. `NativeGossip.Topology.Loop` serves a loop; other processes only call functions that never wait.
-  # A module with NIFs can't be reloaded while it is loaded, so this one contains only stubs.
+  # So only that process may call `status/1`, `peers/1` and `dialable/2`.
+  # A module with NIFs can't be reloaded while it is loaded, so this one contains little but stubs.
 
   # The compiler would load it before cargo has built the library.
   @compile {:autoload, false}
@@ -10,8 +11,8 @@ defmodule NativeGossip.Native do
   @typedoc "A loop: a node of the protocol with its socket."
   @opaque t :: reference
 
-  @typedoc "`:timed_out` is like `:down`, because the ticks of the connection timed out."
-  @type outcome :: :connected | :unreachable | :down | :timed_out
+  @typedoc "`:watched` is like `:connected`, with a :nodedown to come. `:timed_out` is like `:down`, because the ticks of the connection timed out."
+  @type outcome :: :connected | :watched | :unreachable | :down | :timed_out
 
   @doc """
   Opens a loop with options from `NativeGossip.Options.validate!/2`. The first call of `serve/4` opens its socket.
@@ -50,20 +51,14 @@ defmodule NativeGossip.Native do
   @spec interrupt(t) :: :ok
   def interrupt(_loop), do: :erlang.nif_error(:not_loaded)
 
-  @doc """
-  The fields of `NativeGossip.Status`. Only the process that serves the loop may call it: others would wait for `serve/4`.
-  """
   @spec status(t) :: map
   def status(_loop), do: :erlang.nif_error(:not_loaded)
 
-  @doc """
-  The fields of `NativeGossip.Peer`, for each peer. Only the process that serves the loop may call it.
-  """
   @spec peers(t) :: [map]
   def peers(_loop), do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  Where a peer has lately proved to be; nil if it wasn't heard. Only the process that serves the loop may call it.
+  Where a peer has lately proved to be; nil if it wasn't heard.
   """
   @spec dialable(t, name :: String.t()) :: [:inet.ip_address()] | nil
   def dialable(_loop, _name), do: :erlang.nif_error(:not_loaded)
@@ -74,28 +69,15 @@ defmodule NativeGossip.Native do
   @spec report(t, node, outcome) :: :ok
   def report(_loop, _node, _outcome), do: :erlang.nif_error(:not_loaded)
 
-  @doc """
-  Replaces the addresses that get heartbeats in addition to the group. All are of the family of `multicast_addr`.
-  """
   @spec set_seeds(t, [{:inet.ip_address(), :inet.port_number()}]) :: :ok
   def set_seeds(_loop, _targets), do: :erlang.nif_error(:not_loaded)
 
-  @doc """
-  Announces that this node is shutting down, by four heartbeats within a second. After that the loop
-  sends no heartbeats and announces no peers.
-  """
   @spec drain(t) :: :ok
   def drain(_loop), do: :erlang.nif_error(:not_loaded)
 
-  @doc """
-  The counters of `NativeGossip.counters/1`.
-  """
   @spec counters(t) :: %{atom => non_neg_integer}
   def counters(_loop), do: :erlang.nif_error(:not_loaded)
 
-  @doc """
-  The counts of `NativeGossip.readiness/1`, as of the end of the last slice.
-  """
   @spec readiness(t) :: %{unsigned: non_neg_integer, signed: [non_neg_integer]}
   def readiness(_loop), do: :erlang.nif_error(:not_loaded)
 
@@ -115,11 +97,25 @@ defmodule NativeGossip.Native do
   @spec names() :: %{events: [atom], faults: [atom], refusals: [atom]}
   def names, do: :erlang.nif_error(:not_loaded)
 
+  @doc "Why the library isn't loaded, and what to do; nil if it is."
+  @spec load_error() :: String.t() | nil
+  def load_error do
+    with text when text != nil <- :persistent_term.get(__MODULE__, nil) do
+      "the Rust library of native_gossip is missing or can't be loaded (#{text}). " <>
+        "Run `mix deps.compile native_gossip --force`, and build releases for the system that runs them"
+    end
+  end
+
+  # If this failed, all that a user would see is an undefined function, or a release that doesn't boot.
   @doc false
   def load do
-    :native_gossip
-    |> :code.priv_dir()
-    |> :filename.join(~c"native/native_gossip_nif")
-    |> :erlang.load_nif(0)
+    case :erlang.load_nif(
+           :filename.join(:code.priv_dir(:native_gossip), ~c"native/native_gossip_nif"),
+           0
+         ) do
+      :ok -> :persistent_term.put(__MODULE__, nil)
+      {:error, {reason, _}} = in_use when reason in [:reload, :upgrade, :old_code] -> in_use
+      {:error, {_reason, text}} -> :persistent_term.put(__MODULE__, text)
+    end
   end
 end

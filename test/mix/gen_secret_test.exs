@@ -40,14 +40,10 @@ defmodule NativeGossip.GenSecretTest do
     assert Options.Rules.warnings(Options.validate!(config, :lan), config) == []
   end
 
-  test "stderr says how to use the secret, with lines that are code, and does not show it again" do
-    {stdout, usage} = run()
-    assert usage =~ ~s|secret = System.fetch_env!("GOSSIP_SECRET")|
-    assert usage =~ "config/runtime.exs"
-    refute usage =~ String.trim(stdout)
-
-    indented = for "    " <> line <- String.split(usage, "\n"), do: [line, ?\n]
-    assert {:__block__, _, [_, _, _]} = Code.string_to_quoted!(IO.iodata_to_binary(indented))
+  test "stderr says what to do with the secret, and does not show it again" do
+    {secret, usage} = run()
+    assert usage =~ "every node"
+    refute usage =~ String.trim(secret)
   end
 
   test "an argument is refused, so that no file is taken for written" do

@@ -18,6 +18,11 @@ defmodule Mix.Tasks.Compile.NativeGossip do
 
     # Only the first build shows its progress: later ones mostly have nothing to do.
     {install(path(), Library.fetch!(quiet: File.exists?(path()))), []}
+  rescue
+    error ->
+      # Mix takes a dependency with this file for compiled, even if an earlier build wrote it.
+      _ = File.rm(Path.join(Mix.Project.compile_path(), "native_gossip.app"))
+      reraise error, __STACKTRACE__
   end
 
   @impl true

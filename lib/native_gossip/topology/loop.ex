@@ -31,6 +31,7 @@ defmodule NativeGossip.Topology.Loop do
   @spec open(Options.t(), refresh_ms :: pos_integer | nil, failed :: (... -> String.t())) ::
           Native.t()
   def open(options, refresh_ms, failed) do
+    if error = Native.load_error(), do: raise("#{failed.()}: #{error}")
     Native.open(options, refresh_ms)
   rescue
     error ->
@@ -89,9 +90,6 @@ defmodule NativeGossip.Topology.Loop do
     end
   end
 
-  @doc """
-  Whether the loops of this BEAM take turns, as they may use only half of its dirty IO schedulers.
-  """
   @spec crowded?() :: boolean
   def crowded?, do: Native.loops() > at_once()
 
@@ -103,13 +101,7 @@ defmodule NativeGossip.Topology.Loop do
       iex> for place <- [0, 1, 4], do: NativeGossip.Topology.Loop.turn(place, 5, 2, 110)
       [wait: 40, wait: 40, serve: 40]
   """
-  @spec turn(
-          place :: non_neg_integer,
-          loops :: pos_integer,
-          at_once :: pos_integer,
-          now :: integer
-        ) ::
-          {:serve | :wait, milliseconds :: pos_integer}
+  @spec turn(integer, pos_integer, pos_integer, integer) :: {:serve | :wait, ms :: pos_integer}
   def turn(place, loops, at_once, now) do
     groups = div(loops + at_once - 1, at_once)
     left = @turn - Integer.mod(now, @turn)
