@@ -1,6 +1,6 @@
 defmodule NativeGossip do
   @moduledoc """
-  Inspects and controls the topologies that run `NativeGossip.Strategy` on this node.
+  Starts a cluster as one child (see `start_link/1`), and inspects the topologies that run `NativeGossip.Strategy`.
 
       NativeGossip.status(:lan)
       #=> #NativeGossip.Status<lan: 2 peers connected ...>
@@ -11,10 +11,30 @@ defmodule NativeGossip do
 
   alias NativeGossip.{Await, ClusterMap, Events, Native, Peer, Status}
   alias NativeGossip.Diagnosis.Snapshot
+  alias NativeGossip.Options.Child
   alias NativeGossip.Topology.Directory
 
   @typedoc "The name of a topology in the libcluster config."
   @type topology :: atom
+
+  @doc false
+  @spec child_spec(keyword) :: Supervisor.child_spec()
+  def child_spec(options) do
+    [{topology, _spec}] = Child.topologies(options)
+    %{id: {__MODULE__, topology}, start: {__MODULE__, :start_link, [options]}, type: :supervisor}
+  end
+
+  @doc """
+  Starts `Cluster.Supervisor` with one topology, as a child of your application:
+
+      {NativeGossip, cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")}
+
+  Takes `:topology` (default: `:lan`), the options of `NativeGossip.Strategy`, and libcluster's `:connect` and
+  `:list_nodes`. With a secret, it defaults to `authentication: :required` and `resolve: true`. With `nil`, it only finds
+  nodes on this machine, whatever the other options say, and `:cluster` defaults to the application's name.
+  """
+  @spec start_link(keyword) :: Supervisor.on_start()
+  def start_link(options), do: Cluster.Supervisor.start_link([Child.topologies(options), []])
 
   @doc """
   Returns the running topologies and the pids of their strategies, sorted by name.

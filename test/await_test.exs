@@ -34,6 +34,9 @@ defmodule NativeGossip.AwaitTest do
 
     Beam.call(a, Inside, :start_application, [[{Await, topology: :lan, nodes: 2, timeout: 0}]])
     assert List.last(Lan.lines(a, :warning)) =~ "Starting anyway"
+
+    assert {:error, {:cluster_incomplete, %{connected: [_]}}} =
+             Beam.call(a, Await, :start_link, [[nodes: 2, timeout: 0, on_timeout: :fail]])
   end
 
   @tag :capture_log
@@ -52,7 +55,7 @@ defmodule NativeGossip.AwaitTest do
           {[], ~r/option :nodes of .*: expected a number of other nodes.*got: nil/},
           {[nodes: ["b@h"]], ~r/got: \["b@h"\]/},
           {[nodes: 1, timeout: :infinity], ~r/milliseconds, got: :infinity/},
-          {[nodse: 1], ~r/expected :topology, :nodes, :timeout, got: :nodse/},
+          {[nodse: 1], ~r/expected :topology, :nodes, :timeout, :on_timeout, got: :nodse/},
           {:all, ~r/expected a keyword list/}
         ] do
       assert_raise ArgumentError, message, fn -> NativeGossip.await(:lan, options) end

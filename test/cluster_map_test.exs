@@ -88,7 +88,7 @@ defmodule NativeGossip.ClusterMapTest do
     [_, example] = Regex.run(~r/```text\n(.+?)\n```/s, docs)
     map = map(three([[@b, @c], [@c], [@a, @b]]))
     assert inspect(map) =~ example
-    assert ClusterMap.html(map) =~ ~r/<li>\[one_way\].*<td class="deaf" title="#{@a}">/s
+    assert ClusterMap.html(map) =~ ~r/\[one_way\].*<svg.*<title>one way: #{@b} to #{@a}</s
     assert ClusterMap.json(map) =~ ~r/"complete":true.*"code":"one_way".*"hears":\[{/
   end
 
@@ -105,5 +105,10 @@ defmodule NativeGossip.ClusterMapTest do
     map = map([answer(@a, peers, version: evil, findings: findings)])
     refute ClusterMap.text(map) =~ ~r/\e|\x{202E}/u
     refute ClusterMap.html(map) =~ ~r/<script|"@h/
+  end
+
+  test "the picture shows a lossy link" do
+    lossy = peer(@b, received: 70, missing: 30)
+    assert ClusterMap.html(map([answer(@a, [lossy]), answer(@b, [@a])])) =~ ">lossy</text>"
   end
 end

@@ -105,6 +105,7 @@ defmodule NativeGossip.OptionsTest do
     max_peers: [0, 100_001, nil],
     receive_limit: [0, 1_000_001, :infinity],
     probe: [nil, "", 0],
+    warn_unnamed: [nil],
     resolve: [nil, "maybe"]
   ]
 

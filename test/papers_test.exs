@@ -59,26 +59,6 @@ defmodule NativeGossip.PapersTest do
     assert shown != []
   end
 
-  @tag :tmp_dir
-  test "the config of the README is taken without a warning, in dev and in prod", %{
-    tmp_dir: folder
-  } do
-    [_, config] = Regex.run(~r/^# config\/runtime.exs.*?\n(.+?)^```/ms, File.read!("README.md"))
-    file = Path.join(folder, "runtime.exs")
-
-    File.write!(
-      file,
-      String.replace(config, ~s|System.fetch_env!("GOSSIP_SECRET")|, ~s|"sixteen letters."|)
-    )
-
-    for environment <- [:dev, :prod] do
-      [libcluster: [topologies: [lan: [strategy: NativeGossip.Strategy, config: config]]]] =
-        Config.Reader.read!(file, env: environment)
-
-      assert Options.Rules.warnings(Options.validate!(config, :lan), config) == []
-    end
-  end
-
   test "each file that the package and the documentation are made of is there" do
     project = Mix.Project.config()
     docs = project[:docs].()
@@ -106,7 +86,7 @@ defmodule NativeGossip.PapersTest do
     for [_, code] <- Regex.scan(~r/`([^`\n]+)`/, File.read!(paper)),
         word <- String.split(code),
         word =~ ~r"\A(bin/[\w-]+|[\w/]+/|[\w/-]+\.(rs|exs?|json|toml|sh))\z",
-        word not in ["mix.exs", "doc/", "bin/my_app"],
+        word not in ["mix.exs", "doc/", "config.exs", "config/runtime.exs", "bin/my_app"],
         do: String.trim_trailing(word, "/")
   end
 

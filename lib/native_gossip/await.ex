@@ -3,20 +3,22 @@ defmodule NativeGossip.Await do
   Delays the start of an application's children until the cluster has formed, for example for Horde or Mnesia.
 
       children = [
-        {Cluster.Supervisor, [topologies, [name: MyApp.ClusterSupervisor]]},
+        {NativeGossip, cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")},
         {NativeGossip.Await, topology: :lan, nodes: 2, timeout: 10_000},
         MyApp.NeedsTheCluster
       ]
 
   The supervisor continues as soon as the nodes are connected, or after the timeout. The log shows which it was. No
-  process stays behind, so the supervisor doesn't wait again when it restarts other children.
+  process stays behind, so the supervisor doesn't wait again when it restarts other children. A node without a name, as
+  in `mix test`, neither waits nor fails.
 
   ## Options
 
-    * `:topology` (required): the name of the topology. It may start later.
+    * `:topology`: the name of the topology, which may start later. Defaults to `:lan`.
     * `:nodes` (required): the number of *other* nodes, so 2 in a cluster of three. Or a list of node names, which may
       include this node. All nodes in `Node.list/0` count, no matter what connected them.
     * `:timeout`: in milliseconds. Defaults to `10_000`.
+    * `:on_timeout`: `:fail` makes the start fail. Defaults to `:continue`.
 
   An invalid option raises `ArgumentError`. To wait in your own code, call `NativeGossip.await/2`.
   """
@@ -26,7 +28,11 @@ defmodule NativeGossip.Await do
   alias NativeGossip.Topology.Directory
 
   @type nodes :: non_neg_integer | [node]
-  @type option :: {:topology, atom} | {:nodes, nodes} | {:timeout, non_neg_integer}
+  @type option ::
+          {:topology, atom}
+          | {:nodes, nodes}
+          | {:timeout, non_neg_integer}
+          | {:on_timeout, :continue | :fail}
 
   @type seen :: %{
           connected: [node],
@@ -46,14 +52,20 @@ defmodule NativeGossip.Await do
   end
 
   @doc false
-  @spec start_link([option]) :: :ignore
+  @spec start_link([option]) :: :ignore | {:error, {:cluster_incomplete, map}}
   def start_link(options) do
     options = validate!(options, "NativeGossip.Await")
-    {outcome, seen} = wait(options, now())
+    {outcome, seen} = wait(if(Node.alive?(), do: options, else: %{options | timeout: 0}), now())
     seen = if seen.heard, do: seen, else: Map.delete(seen, :heard)
     fields = Map.merge(seen, %{awaited: options.nodes, outcome: outcome, alive: Node.alive?()})
-    Events.emit(options.topology, {:cluster_awaited, fields})
-    :ignore
+
+    Events.emit(
+      options.topology,
+      {:cluster_awaited, Map.put(fields, :on_timeout, options.on_timeout)}
+    )
+
+    fail? = outcome == :error and options.on_timeout == :fail and Node.alive?()
+    if fail?, do: {:error, {:cluster_incomplete, seen}}, else: :ignore
   end
 
   @doc false
@@ -86,9 +98,10 @@ defmodule NativeGossip.Await do
 
   defp validate!(options, caller) do
     schema = [
-      topology: {nil, "the name of a topology", &(is_atom(&1) and &1 != nil)},
+      topology: {:lan, "the name of a topology", &(is_atom(&1) and &1 != nil)},
       nodes: {nil, ~s(a number of other nodes, or a list like [:"b@10.0.0.6"]), &nodes?/1},
-      timeout: {10_000, "a number of milliseconds", &(is_integer(&1) and &1 >= 0)}
+      timeout: {10_000, "a number of milliseconds", &(is_integer(&1) and &1 >= 0)},
+      on_timeout: {:continue, ":continue or :fail", &(&1 in [:continue, :fail])}
     ]
 
     Arguments.validate!(options, schema, caller)

@@ -22,6 +22,7 @@ defmodule NativeGossip.ClusterMap do
   """
 
   alias NativeGossip.ClusterMap.{Answer, Findings, Html, Survey, Text}
+  alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Options.Arguments
   alias NativeGossip.Output.Json
 
@@ -80,9 +81,10 @@ defmodule NativeGossip.ClusterMap do
     Arguments.validate!(options, schema, "the map").timeout
   end
 
+  # By default without advice about a node's options, which says nothing about the cluster.
   @doc false
-  @spec assemble(Survey.t(), DateTime.t()) :: t
-  def assemble(survey, at) do
+  @spec assemble(Survey.t(), DateTime.t(), omitted :: [atom]) :: t
+  def assemble(survey, at, omitted \\ Table.codes(:options)) do
     answers = Map.new(survey.replies, &{&1.name, Answer.read(&1.answer)})
     others = others(answers, survey.unasked)
     names = MapSet.new(Map.keys(answers) ++ Map.keys(others))
@@ -91,7 +93,7 @@ defmodule NativeGossip.ClusterMap do
     nodes = Enum.sort_by(nodes, &{&1.status != :answered, &1.status == :gone, &1.name})
     fields = Map.take(survey, [:topology, :node, :timeout_ms])
     map = struct!(__MODULE__, Map.merge(fields, %{at: at, nodes: nodes}))
-    %{map | findings: Findings.of(map, answers)}
+    %{map | findings: Enum.reject(Findings.of(map, answers), &(&1.code in omitted))}
   end
 
   # The nodes that weren't asked, with their status.

@@ -4,6 +4,9 @@ defmodule NativeGossip.Deprecated do
   @moduledoc false
   alias NativeGossip.Diagnosis.{Rules, Table}
 
+  @spec counters(atom | pid) :: %{:own => n, :echoed => n, atom => n} when n: non_neg_integer
+  def counters(strategy), do: then(NativeGossip.counters(strategy), &Map.put(&1, :own, &1.echoed))
+
   @spec refusals() :: [atom]
   def refusals, do: NativeGossip.Native.names().refusals
 

@@ -26,14 +26,9 @@ defmodule NativeGossip.Epmd do
   # `global` may dial a node a moment before its first heartbeat arrives, and cuts other connections if that fails.
   @heartbeat_ms 500
 
-  for {function, arities} <- [
-        start_link: [0],
-        register_node: [2, 3],
-        listen_port_please: [2],
-        port_please: [2, 3],
-        names: [1]
-      ],
-      arity <- arities do
+  @left_to_epmd ~w(start_link register_node listen_port_please port_please names)a
+
+  for {function, arity} <- :erl_epmd.module_info(:exports), function in @left_to_epmd do
     @doc false
     defdelegate unquote(function)(unquote_splicing(Macro.generate_arguments(arity, nil))),
       to: :erl_epmd

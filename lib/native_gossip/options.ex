@@ -108,6 +108,11 @@ defmodule NativeGossip.Options do
       default: 200_000,
       doc: "packets processed per second; the kernel drops the rest"
     ],
+    warn_unnamed: [
+      type: {:one_of, [true, false]},
+      default: true,
+      doc: "warn if this node gets no name; `false` for the child `NativeGossip`"
+    ],
     probe: [
       type: {:one_of, [true, false]},
       default: true,
@@ -147,6 +152,7 @@ defmodule NativeGossip.Options do
           heartbeat_interval: pos_integer,
           max_peers: pos_integer,
           receive_limit: pos_integer,
+          warn_unnamed: boolean,
           probe: boolean
         }
 

@@ -48,6 +48,7 @@ defmodule NativeGossip.Telemetry do
   | `failing`, `missing`, `of`, `some` | how many seeds or interfaces fail, out of how many, and the first three |
   | `awaited`, `outcome`, `alive` | the `:nodes` option, `:ok` or `:error`, and whether this node has a name |
   | `connected`, `absent`, `heard`, `waited_ms` | see `NativeGossip.await/2` |
+  | `option`, `suggestion`, `expected` | a key of the config, the option that it resembles, and whether `warn_unnamed` is off |
   | `loops`, `schedulers` | the number of topologies and of dirty IO schedulers |
   """
 
@@ -91,9 +92,8 @@ defmodule NativeGossip.Telemetry do
     do: %{connected_peers: length(Node.list()), unconnected_peers: 0, findings: 1}
 
   @doc """
-  Returns `Telemetry.Metrics` definitions, for example for Phoenix LiveDashboard:
-
-      def metrics, do: NativeGossip.Telemetry.metrics() ++ my_metrics()
+  Returns `Telemetry.Metrics` definitions for all events. For a dashboard, take
+  [the six recommended ones](operations.md#watch-it-in-production) instead.
 
   Each event except heartbeats has a counter, such as `native_gossip.peer.connected.count`. Refused packets are summed,
   and other measurements report their last value. The tags are `topology`, `cause`, `fault`, `warning` and `outcome`,

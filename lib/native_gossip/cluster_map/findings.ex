@@ -3,7 +3,7 @@ defmodule NativeGossip.ClusterMap.Findings do
   # Compares what the nodes of a map hear, and merges the findings that they report themselves.
 
   alias NativeGossip.{ClusterMap, Finding}
-  alias NativeGossip.Diagnosis.{Rules, Table}
+  alias NativeGossip.Diagnosis.Rules
   alias NativeGossip.Output.Words
 
   @typedoc """
@@ -34,18 +34,10 @@ defmodule NativeGossip.ClusterMap.Findings do
   end
 
   defp sending(nodes) do
-    heard =
-      for node <- nodes,
-          {name, link} <- node.hears || [],
-          running?(link, node.interval_ms),
-          do: name
-
-    answered = for %{status: :answered} = node <- nodes, do: node.name
-
-    MapSet.difference(
-      MapSet.new(answered ++ heard),
-      MapSet.new(Enum.filter(nodes, & &1.draining), & &1.name)
-    )
+    links = for node <- nodes, {_, link} <- node.hears || [], do: {link, node.interval_ms}
+    heard = for {link, interval} <- links, running?(link, interval), do: link.name
+    answered = for %{status: :answered, draining: false} = node <- nodes, do: node.name
+    MapSet.new(answered ++ heard)
   end
 
   @doc "Whether a link shows that its node runs: it was heard lately, and has neither left nor gone down since."
@@ -78,8 +70,6 @@ defmodule NativeGossip.ClusterMap.Findings do
     reported =
       for node <- answered,
           finding <- answers[node.name].findings || of_older_version(node),
-          # Advice about a node's options says nothing about the cluster.
-          finding.code not in Table.codes(:options),
           # With other nodes in the map, the comparison says more.
           finding.code != :alone or present == [node],
           do: {Map.take(finding, [:code, :level, :nodes, :seen, :fix]), node.name}

@@ -22,7 +22,10 @@ defmodule NativeGossip.ClusterMap.Text do
     nodes = choose(map, @drawn)
     labels = Enum.with_index(nodes, &"#{&2 + 1} #{String.slice(printable(&1.name), 0, 40)}")
     matrix = matrix(labels, Findings.matrix(map, nodes, nodes))
-    findings = for {heading, lines} <- sections(map), do: Enum.join([heading | lines], "\n- ")
+
+    findings =
+      for {heading, lines} <- sections(map, &line/1), do: Enum.join([heading | lines], "\n- ")
+
     Enum.join([summary(map, nodes), matrix | findings], "\n\n")
   end
 
@@ -49,28 +52,31 @@ defmodule NativeGossip.ClusterMap.Text do
   end
 
   @doc "The findings as headings with lines."
-  @spec sections(ClusterMap.t()) :: [{String.t(), [String.t()]}, ...]
-  def sections(map) do
+  @spec sections(ClusterMap.t(), (ClusterMap.finding() -> term)) :: [{String.t(), list}, ...]
+  def sections(map, line) do
     {warnings, notes} = Enum.split_with(map.findings, &(&1.level == :warning))
 
     first =
-      if warnings == [], do: {"Nothing wrong found.", []}, else: section("finding", warnings)
+      if warnings == [],
+        do: {"Nothing wrong found.", []},
+        else: section("finding", warnings, line)
 
-    if notes == [], do: [first], else: [first, section("note", notes)]
+    if notes == [], do: [first], else: [first, section("note", notes, line)]
   end
 
-  defp section(noun, findings) do
+  defp section(noun, findings, line) do
     lines =
       for alike <- Enum.chunk_by(findings, & &1.code) do
         {shown, rest} = Enum.split(alike, @shown)
-        Enum.map(shown, &line/1) ++ if(rest == [], do: [], else: ["and #{length(rest)} more"])
+        Enum.map(shown, line) ++ if(rest == [], do: [], else: ["and #{length(rest)} more"])
       end
 
     {"#{count(length(findings), noun)}:", Enum.concat(lines)}
   end
 
-  defp line(%{seen_by: []} = finding), do: finding.sentence
-  defp line(finding), do: "on #{list(finding.seen_by)}: #{finding.sentence}"
+  @spec line(ClusterMap.finding()) :: String.t()
+  def line(%{seen_by: []} = finding), do: finding.sentence
+  def line(finding), do: "on #{list(finding.seen_by)}: #{finding.sentence}"
 
   defp matrix(labels, rows) when length(rows) <= @detailed do
     numbers = Enum.map(1..length(rows), &to_string/1)
@@ -91,11 +97,9 @@ defmodule NativeGossip.ClusterMap.Text do
       "\n\nEach row shows what a node hears: 0 to 9 tenths lost, o loss unknown,\n#{@legend}"
   end
 
-  @doc "A pair in a few words."
-  @spec cell(Findings.pair()) :: String.t()
-  def cell(%{hearing: :self}), do: @signs.self
-  def cell(%{connected: nil} = pair), do: hearing(pair)
-  def cell(pair), do: "#{if pair.connected, do: "=", else: "x"} #{hearing(pair)}"
+  defp cell(%{hearing: :self}), do: @signs.self
+  defp cell(%{connected: nil} = pair), do: hearing(pair)
+  defp cell(pair), do: "#{if pair.connected, do: "=", else: "x"} #{hearing(pair)}"
 
   defp hearing(%{hearing: :heard, link: link}) do
     parts = [

@@ -46,7 +46,9 @@ defmodule NativeGossip.Diagnosis.Rules do
   def of_event({:option_warning, fields}), do: Finding.new(fields.warning, fields)
   def of_event({:peer_unreachable, fields}), do: Finding.new(:not_connected, fields)
   def of_event({:connect_failed, fields}), do: Probe.finding(fields.probe)
-  def of_event({name, _}) when name in [:node_unnamed, :node_stopped], do: Finding.new(:not_alive)
+
+  def of_event({name, fields}) when name in [:node_unnamed, :node_stopped],
+    do: %{Finding.new(:not_alive) | level: Events.level(name, fields)}
 
   def of_event({name, %{node: node, off_ms: off_ms}})
       when name in [:clock_off, :unproven, :clock_moved] and off_ms != 0,

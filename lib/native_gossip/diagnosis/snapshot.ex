@@ -17,7 +17,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   @spec take(Directory.entry(), :status | :peers) :: {:ok, t} | {:error, Exception.t()}
   def take(entry, wanted \\ :status) do
     of_seeds = Directory.get(entry, :seed_warnings) || []
-    warnings = NodeWatch.warnings(entry.options) ++ entry.warnings ++ of_seeds
+    warnings = NodeWatch.warnings(entry) ++ entry.warnings ++ of_seeds
 
     with {:ok, facts} <- Loop.ask(entry, &read(&1, wanted)),
          do: {:ok, new(facts, entry.topology, warnings)}

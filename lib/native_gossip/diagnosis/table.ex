@@ -230,6 +230,8 @@ defmodule NativeGossip.Diagnosis.Table do
      "Remove it: the broadcast address determines the interface"},
     {:same_topology, :warning,
      "topology {other} on this node has the same group, port and secret", "Remove one of them"},
+    {:local_only, :info, "there is no secret, so only nodes on this machine are found",
+     "To find other hosts, give all nodes the same secret"},
     {:secret_nil, :warning, "secret is nil, so heartbeats are plain",
      "Read it with System.fetch_env!/1, or remove the option if you want plain heartbeats"},
     {:secret_padded, :warning,

@@ -95,18 +95,14 @@ defmodule NativeGossip.Diagnosis.Witness do
   defp explain(reason) when reason in [:normal, :shutdown, :remarked], do: {nil, nil}
   defp explain(reason), do: {nil, without_values(reason)}
 
-  # A reason may quote TLS options or a stack trace, and with them a key or its password.
-  defp without_values(term) when is_atom(term), do: term
+  # A reason may quote TLS options or a stack trace, and with them a password or the cookie.
+  defp without_values(reason) when is_atom(reason), do: reason
+  defp without_values(reason), do: reason |> atoms() |> Enum.take(8) |> Enum.join(" ")
 
-  defp without_values([first | _] = list) when not is_integer(first) and length(list) > 0,
-    do: Enum.map(list, &without_values/1)
-
-  defp without_values({_module, _function, arguments, _location}) when is_list(arguments), do: :_
-
-  defp without_values(tuple) when is_tuple(tuple),
-    do: tuple |> Tuple.to_list() |> Enum.map(&without_values/1) |> List.to_tuple()
-
-  defp without_values(_value), do: :_
+  defp atoms({module, function, arguments, _at}) when is_list(arguments), do: [module, function]
+  defp atoms(tuple) when is_tuple(tuple), do: atoms(Tuple.to_list(tuple))
+  defp atoms([first | rest]), do: atoms(first) ++ atoms(rest)
+  defp atoms(term), do: Enum.filter([term], &is_atom/1)
 
   # A handler of `:logger`, called by the process that logs. `:logger` removes handlers that raise.
   @doc false

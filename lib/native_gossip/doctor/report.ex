@@ -41,7 +41,9 @@ defmodule NativeGossip.Doctor.Report do
     found = if alone?, do: Rules.alone(found), else: found
 
     # Packets with another secret are only harmless if this host has peers.
-    foreign? = &(not alone? and &1.level == :info and elem(Table.row(&1.code), 1) == :warning)
+    foreign? =
+      &(not alone? and &1.facts[:cause] != nil and &1.level != elem(Table.row(&1.code), 1))
+
     found = found |> Enum.uniq() |> Finding.sort()
     {notes, findings} = Enum.split_with(found, &(&1.code in @config or foreign?.(&1)))
 

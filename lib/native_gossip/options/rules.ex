@@ -68,7 +68,13 @@ defmodule NativeGossip.Options.Rules do
     Enum.map(Options.Keys.warnings(config, Options.names()) ++ warnings, &{:option_warning, &1})
   end
 
-  defp secret_warnings(%{secret: secrets}, config) do
+  defp local?(options),
+    do: match?(%{multicast_if: [{127, _, _, _}], seeds: [], broadcast_only: false}, options)
+
+  defp secret_warnings(%{secret: secrets} = options, config) do
+    # System.get_env/1 returns nil if the variable isn't set.
+    unset = if local?(options), do: :local_only, else: :secret_nil
+
     # Random bytes may contain anything.
     texts = Enum.filter(secrets, &String.valid?/1)
     several_lines? = Enum.any?(texts, &(String.trim(&1) =~ "\n"))
@@ -77,8 +83,7 @@ defmodule NativeGossip.Options.Rules do
     padded? = Enum.any?(texts, &(String.trim(&1) != &1))
 
     [
-      # System.get_env/1 returns nil if the variable isn't set.
-      {%{warning: :secret_nil}, Keyword.fetch(config, :secret) == {:ok, nil}},
+      {%{warning: unset}, Keyword.fetch(config, :secret) == {:ok, nil}},
       {%{warning: :secret_several_lines}, several_lines?},
       {%{warning: :secret_padded}, padded? and not several_lines?},
       {%{warning: :secret_documented}, documented?},

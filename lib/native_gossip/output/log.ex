@@ -158,6 +158,8 @@ defmodule NativeGossip.Output.Log do
     do: "resolved the seed #{name} to #{list(addresses, &address/1)}"
 
   defp advice(%{outcome: :ok}), do: ""
+  defp advice(%{alive: false}), do: ". This node has no name, so it starts alone"
+  defp advice(%{on_timeout: :fail}), do: ". The start fails"
   defp advice(%{heard: _}), do: ". Starting anyway; see NativeGossip.status/1 for the cause"
   defp advice(_fields), do: ". The topology isn't running: start Cluster.Supervisor first"
 end

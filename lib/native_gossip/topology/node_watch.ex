@@ -26,11 +26,12 @@ defmodule NativeGossip.Topology.NodeWatch do
   A cookie that Erlang generates has twenty letters, which all follow from a 36-bit number (auth.erl). A node that
   connects sends a digest of its cookie, so anyone who can forge a heartbeat can search for it offline.
   """
-  @spec warnings(options :: map) :: [Events.t()]
-  def warnings(options) do
+  @spec warnings(NativeGossip.Topology.Directory.entry()) :: [Events.t()]
+  def warnings(%{options: options} = entry) do
     cond do
-      not Node.alive?() -> [{:node_unnamed, %{node: node()}}]
+      not Node.alive?() -> [{:node_unnamed, %{node: node(), expected: not options.warn_unnamed}}]
       options.authentication == :required -> []
+      {:option_warning, %{warning: :local_only}} in entry.warnings -> []
       "#{Node.get_cookie()}" =~ ~r/\A[A-Z]{20}\z/ -> [{:cookie_weak, %{}}]
       true -> []
     end

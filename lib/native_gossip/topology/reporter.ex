@@ -39,7 +39,8 @@ defmodule NativeGossip.Topology.Reporter do
   @impl true
   def handle_info(_stray, entry), do: {:noreply, entry}
 
-  defp expand(:named, entry), do: NodeWatch.warnings(entry.options)
+  defp expand(:named, entry), do: NodeWatch.warnings(entry)
+  defp expand({:node_unnamed, _fields}, entry), do: NodeWatch.warnings(entry)
 
   defp expand({:group_joined = name, fields}, entry),
     do: [{name, Map.put(fields, :heartbeat_form, entry.heartbeat_form)}]

@@ -1,0 +1,55 @@
+defmodule NativeGossip.DashboardPage do
+  @moduledoc """
+  A page for Phoenix LiveDashboard with the open findings, a picture of the cluster, and the peers of the selected node.
+
+      live_dashboard "/dashboard", additional_pages: [cluster: NativeGossip.DashboardPage]
+
+  Each refresh asks all nodes, like `NativeGossip.map/2`, and waits up to a second for them.
+  """
+
+  # These are the callbacks of Phoenix.LiveDashboard.PageBuilder. Without its macros, the page works in whichever order
+  # the dependencies were added or compiled.
+
+  import NativeGossip.Output.Html, only: [tag: 2, tag: 3]
+
+  alias NativeGossip.ClusterMap
+  alias NativeGossip.ClusterMap.{Html, Survey}
+
+  @timeout_ms 1_000
+
+  @doc false
+  @spec __page_live__(:refresher?) :: true
+  def __page_live__(:refresher?), do: true
+
+  @doc false
+  @spec init(term) :: {:ok, %{}}
+  def init(_options), do: {:ok, %{}}
+
+  @doc false
+  @spec menu_link(map, map) :: {:ok, String.t()}
+  def menu_link(_session, _capabilities), do: {:ok, "Cluster"}
+
+  # Each refresh changes `page`.
+  @doc false
+  @spec render(%{:page => map, optional(atom) => term}) :: NativeGossip.Output.Html.t()
+  def render(%{page: %{node: node}}) do
+    case :erpc.call(node, NativeGossip, :topologies, [], @timeout_ms) do
+      [] -> notice("#{node} runs no topology of native_gossip.")
+      running -> tag(:div, Enum.map(Map.keys(Map.new(running)), &topology(node, &1)))
+    end
+  catch
+    :error, {:exception, :undef, _stack} ->
+      notice("#{node} doesn't have native_gossip.")
+
+    :error, reason when elem(reason, 0) in [:erpc, :exception] ->
+      notice("#{node} doesn't answer.")
+  end
+
+  defp topology(node, topology) do
+    survey = :erpc.call(node, Survey, :take, [topology, @timeout_ms], 3 * @timeout_ms)
+    map = ClusterMap.assemble(survey, DateTime.utc_now(), [])
+    Html.body(map, Enum.filter(map.nodes, &(&1.name == map.node)))
+  end
+
+  defp notice(text), do: tag(:div, [class: "alert alert-warning"], text)
+end

@@ -1,0 +1,32 @@
+defmodule NativeGossip.Options.Child do
+  @moduledoc false
+  # Turns the options of the child `NativeGossip` into libcluster's topologies.
+
+  # Without a secret, these would reach other hosts or stop the start.
+  @need_secret ~w(multicast_if multicast_addr if_addr broadcast_only seeds authentication seal resolve)a
+
+  @spec topologies(keyword) :: [{atom, keyword}, ...]
+  def topologies(options) do
+    if not Keyword.keyword?(options),
+      do: raise(ArgumentError, "options of NativeGossip: expected a keyword list")
+
+    {topology, options} = Keyword.pop(options, :topology, :lan)
+    {of_libcluster, config} = Keyword.split(options, [:connect, :disconnect, :list_nodes])
+    config = Keyword.put_new(complete(config, config[:secret]), :warn_unnamed, false)
+    [{topology, [strategy: NativeGossip.Strategy, config: config] ++ of_libcluster}]
+  end
+
+  # Only the label keeps two projects on one machine apart.
+  defp complete(config, nil) do
+    label =
+      for {:ok, application} <- [:application.get_application()], do: {:cluster, "#{application}"}
+
+    Keyword.merge(
+      [secret: nil, multicast_if: "127.0.0.1"] ++ label,
+      Keyword.drop(config, @need_secret)
+    )
+  end
+
+  defp complete(config, _secret),
+    do: Keyword.merge([authentication: :required, resolve: true], config)
+end
