@@ -134,7 +134,7 @@ defmodule NativeGossip.OptionsTest do
   test "lists are limited" do
     for {option, max, prefix} <- [{:seeds, 256, "app"}, {:allow, 64, "app@"}, {:secret, 8, "s"}] do
       values = for n <- 0..max, do: "#{prefix}#{n}"
-      assert %{^option => taken} = Options.validate!([{option, tl(values)}], :lan)
+      assert %{^option => taken} = Options.validate!([{option, Enum.take(values, max)}], :lan)
       assert length(taken) == max
       assert refusal([{option, values}]) =~ "a list of 1 to #{max}"
     end

@@ -79,7 +79,8 @@ defmodule NativeGossip.ReleaseTest do
     {:os_pid, os_pid} = Port.info(port, :os_pid)
 
     on_exit(fn ->
-      OsProcess.terminate(os_pid)
+      # Its output is closed by now, and OTP 28 hangs if it logs anything more.
+      OsProcess.kill(os_pid)
       Await.until("#{name} has ended", fn -> OsProcess.alive?(os_pid) end, &not/1)
     end)
 

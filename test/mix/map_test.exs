@@ -32,7 +32,8 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
       end
 
     # As a node of another project has it: without our modules.
-    paths = Enum.reject(Beam.call(plain, :code, :get_path, []), &("#{&1}" =~ "/native_gossip/"))
+    ours = Application.app_dir(:native_gossip)
+    paths = Enum.reject(Beam.call(plain, :code, :get_path, []), &("#{&1}" =~ ours))
     true = Beam.call(plain, :code, :set_path, [paths])
     # The loader has a copy of its own.
     :ok = Beam.call(plain, :erl_prim_loader, :set_path, [paths])

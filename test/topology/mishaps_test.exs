@@ -12,6 +12,8 @@ defmodule NativeGossip.MishapsTest do
   alias NativeGossip.Test.Topology
   alias NativeGossip.Dev.{Await, FreePort}
 
+  @moduletag :capture_log
+
   @secret "hunter2 and 20 letters"
 
   # Stands in for connect and list_nodes of a topology.
@@ -58,7 +60,7 @@ defmodule NativeGossip.MishapsTest do
   end
 
   defp spoil(strategy) do
-    :sys.replace_state(strategy, &%{&1 | connector: :spoiled})
+    :sys.replace_state(strategy, &%{&1 | connector: "spoiled"})
     send(strategy, {:gossip_peer, node()})
   end
 

@@ -38,7 +38,7 @@ defmodule NativeGossip.Test.Faults.Kills do
 
   # The next message raises; a supervisor reads its state for a call only.
   defp end_by(pid, target, :crash) do
-    :sys.replace_state(pid, fn _ -> :spoiled end)
+    :sys.replace_state(pid, fn _ -> "spoiled" end)
     if target == :strategy, do: send(pid, {:gossip_peer, node()}), else: count_children(pid)
   catch
     :exit, _ -> :ok
