@@ -277,14 +277,23 @@ impl Peers {
         self.dials.cancel(peer.state.turn(), node);
         self.connected -= usize::from(peer.is_up());
         let recheck_at = self.refresh_interval.map(|interval| now + interval);
+        let was_unreachable = peer.failures.attempts() > 0;
         events.extend(peer.report(now, node, report, recheck_at));
-        if peer.is_up() {
-            self.connected += 1;
-            if let Some(source) = peer.named_by.take() {
-                self.new_names.give_back(source);
-            }
+        if !peer.is_up() {
+            return peer.is_missed() && !peer.is_leaving();
         }
-        peer.is_missed() && !peer.is_leaving()
+        self.connected += 1;
+        if let Some(source) = peer.named_by.take() {
+            self.new_names.give_back(source);
+        }
+        // A fault is over, and may have been what made others wait. `global` connects the rest of them.
+        if was_unreachable
+            && let Some(next) = self.dials.advance_retry(now)
+            && let Some(next) = self.table.get_mut(&next)
+        {
+            next.state = State::Queued { at: now, yields_since: None };
+        }
+        false
     }
 
     /// Notes how a heartbeat came.

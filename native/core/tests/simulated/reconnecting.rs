@@ -52,6 +52,23 @@ fn nodes_connect_at_their_next_heartbeat_after_a_minute_behind_a_firewall() {
 }
 
 #[test]
+fn a_connection_that_ends_again_stays_down_until_an_unreachable_peer_is_back() {
+    let config = Config { heartbeat_interval: millis(200), ..signing() };
+    let mut cluster = settle(Cluster::new(3, &config, 1), 1);
+    for _ in 0..2 {
+        cluster.pass(secs(5));
+        cut(&mut cluster, Report::Down);
+    }
+    let attempts = |cluster: &Cluster| cluster.beams[0].node.counters().announced;
+    let before = attempts(&cluster);
+    cluster.pass(secs(1));
+    assert_eq!(attempts(&cluster), before);
+    cluster.report(0, 2, Report::Unreachable);
+    cluster.report(0, 2, Report::Connected);
+    cluster.wait_for("n0 dials n1", millis(5), |cluster| attempts(cluster) > before);
+}
+
+#[test]
 fn a_peer_that_restarts_or_returns_is_dialled_without_a_pause() {
     let restart = |cluster: &mut Cluster| cluster.start(1, &signing());
     let stay_away = |cluster: &mut Cluster| {
