@@ -15,7 +15,7 @@ defmodule NativeGossip.Epmd do
 
   alias NativeGossip.Native
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Directory, Distribution, Loop}
+  alias NativeGossip.Topology.{Deadline, Directory, Distribution, Loop}
 
   # A dead name server takes longer than Erlang waits for a connection.
   @lookup_ms 2_000
@@ -87,18 +87,18 @@ defmodule NativeGossip.Epmd do
   defp look_up(entry, host, family) do
     key = {:unresolved, host, family}
 
-    resolve = fn timeout ->
-      result = :inet.getaddr(host, family, timeout)
+    resolve = fn ->
+      result = Deadline.within(@lookup_ms, fn -> :inet.getaddr(host, family) end)
       Directory.put(entry, key, if(match?({:error, _}, result), do: now()))
       result
     end
 
     case Directory.get(entry, key) do
       nil ->
-        resolve.(@lookup_ms)
+        resolve.()
 
       failed_at ->
-        _ = if now() - failed_at > @unresolved_ms, do: spawn(fn -> resolve.(:infinity) end)
+        _ = if now() - failed_at > @unresolved_ms, do: spawn(resolve)
         {:error, :unresolved}
     end
   end

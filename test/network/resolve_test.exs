@@ -16,8 +16,11 @@ defmodule NativeGossip.Network.ResolveTest do
                ) == :lt
   @flag if @needs_flag?, do: ~w(-epmd_module Elixir.NativeGossip.Epmd), else: []
 
+  defp boot(host, args),
+    do: Lan.beam(%{host | address: "room#{host.number}"}, name: "app", args: args)
+
   defp start(host, args \\ @flag, config \\ @config) do
-    beam = Lan.beam(%{host | address: "room#{host.number}"}, name: "app", args: args)
+    beam = boot(host, args)
     Lan.join(beam, config)
     beam
   end
@@ -60,6 +63,18 @@ defmodule NativeGossip.Network.ResolveTest do
 
     assert address(one, ~c"room2") == {:ok, {10, 77, 0, 2}}
     assert address(one, ~c"room3") == {:ok, {10, 77, 0, 99}}
+  end
+
+  test "they connect although the resolver never answers", %{network: network} do
+    hang = """
+    _starts_the_resolver = :inet.getaddr(~c"room9", :inet)
+    :sys.suspend(:inet_gethost_native)
+    """
+
+    beams = for n <- 1..2, do: boot(Lan.host(network, n), @flag)
+    for beam <- beams, do: Beam.call(beam, Code, :eval_string, [hang])
+    for beam <- beams, do: Lan.join(beam, @config)
+    Mesh.await(beams)
   end
 
   test "a heartbeat that is replayed from another address redirects nothing", context do

@@ -4,6 +4,8 @@ defmodule NativeGossip.Diagnosis.Steps do
 
   import Bitwise
 
+  import NativeGossip.Topology.Deadline
+
   alias NativeGossip.Diagnosis.Evidence
   alias NativeGossip.Topology.{Directory, Distribution}
 
@@ -57,7 +59,7 @@ defmodule NativeGossip.Diagnosis.Steps do
   defp unresolved(%{host: host, family: family}) do
     [other] = [:inet, :inet6] -- [family]
 
-    if match?({:ok, _}, :inet.getaddr(~c"#{host}", other, 1_000)),
+    if match?({:ok, _}, within(1_000, fn -> :inet.getaddr(~c"#{host}", other) end)),
       do: :family,
       else: :name_unresolved
   end
@@ -215,27 +217,4 @@ defmodule NativeGossip.Diagnosis.Steps do
   defp refused(:timeout, _refused, unanswered, facts), do: {unanswered, facts}
   defp refused(:etimedout, _refused, unanswered, facts), do: {unanswered, facts}
   defp refused(reason, _, _, facts), do: {:host_unreachable, %{facts | reason: reason}}
-
-  @doc "Calls a function that may hang, raise or exit."
-  @spec within(timeout, (... -> term)) :: term
-  def within(timeout, function) do
-    # The result is its exit reason, so none arrives after a timeout.
-    {pid, monitor} = spawn_monitor(fn -> Process.exit(self(), {:returned, call(function)}) end)
-
-    receive do
-      {:DOWN, ^monitor, _, _, {:returned, result}} -> result
-      {:DOWN, ^monitor, _, _, reason} -> {:error, reason}
-    after
-      timeout ->
-        Process.exit(pid, :kill)
-        Process.demonitor(monitor, [:flush])
-        {:error, :timeout}
-    end
-  end
-
-  defp call(function) do
-    function.()
-  catch
-    kind, reason -> {:error, Exception.format_banner(kind, reason, __STACKTRACE__)}
-  end
 end
