@@ -87,7 +87,7 @@ pub struct Signed {
     pub incarnation: u64,
     /// Numbers the heartbeats of the incarnation, from 1.
     pub seq: u32,
-    /// Incarnations of nodes that have to prove that their heartbeats are new.
+    /// Incarnations of nodes that have to prove that their heartbeats are new, or that restarted while connected.
     pub echoes: EchoList,
 }
 

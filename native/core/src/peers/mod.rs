@@ -77,6 +77,8 @@ pub(crate) struct Heard<'a> {
     pub(crate) source: IpAddr,
     /// Our own name, if we have one.
     pub(crate) by: Option<&'a NodeName>,
+    /// It is new and echoes us, so it waits for us.
+    pub(crate) echoes_us: bool,
     pub(crate) may_connect: bool,
     pub(crate) longest_gap: Duration,
     /// It is the first one that we hear of an incarnation.
@@ -209,6 +211,7 @@ impl Peers {
         match peer.state {
             State::Idle { .. } => {
                 let yields = heard.is_new
+                    && !heard.echoes_us
                     && self.refresh_interval.is_none()
                     && heard.by.is_some_and(|by| !dials_first(by, heard.node));
                 let at = if yields {

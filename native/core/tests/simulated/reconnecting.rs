@@ -95,6 +95,15 @@ fn a_node_that_reboots_before_the_others_notice_gets_an_answer() {
 }
 
 #[test]
+fn a_node_that_reboots_does_not_wait_for_peers_that_believe_they_are_connected() {
+    for n in 0..2 {
+        let mut cluster = settle(Cluster::new(2, &signing(), 1), 1);
+        cluster.start(n, &signing());
+        cluster.wait_for("it dials", millis(5), |c| c.beams[n].node.counters().announced > 0);
+    }
+}
+
+#[test]
 fn each_lost_connection_is_reported_with_its_reason() {
     for config in [Config::default(), signing()] {
         let mut cluster = settle(Cluster::new(2, &config, 1), 1);
