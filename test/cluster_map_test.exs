@@ -83,9 +83,14 @@ defmodule NativeGossip.ClusterMapTest do
     assert {byte_size(seen), a.connected, a.hears[@b].loss} == {600, [], nil}
   end
 
-  test "the example in the docs is what IEx prints, and HTML and JSON say the same" do
-    {:docs_v1, _, _, _, %{"en" => docs}, _, _} = Code.fetch_docs(ClusterMap)
-    [_, example] = Regex.run(~r/```text\n(.+?)\n```/s, docs)
+  test "IEx prints a matrix, and HTML and JSON say the same" do
+    example = """
+                  1               2               3
+    1 a@10.0.0.5  .               = 0.4s eth0 0%  = 0.4s eth0 0%
+    2 b@10.0.0.6  = !             .               = 0.4s eth0 0%
+    3 c@10.0.0.7  = 0.4s eth0 0%  = 0.4s eth0 0%  .
+    """
+
     map = map(three([[@b, @c], [@c], [@a, @b]]))
     assert inspect(map) =~ example
     assert ClusterMap.html(map) =~ ~r/\[one_way\].*<svg.*<title>one way: #{@b} to #{@a}</s

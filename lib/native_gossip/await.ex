@@ -58,11 +58,8 @@ defmodule NativeGossip.Await do
     {outcome, seen} = wait(if(Node.alive?(), do: options, else: %{options | timeout: 0}), now())
     seen = if seen.heard, do: seen, else: Map.delete(seen, :heard)
     fields = Map.merge(seen, %{awaited: options.nodes, outcome: outcome, alive: Node.alive?()})
-
-    Events.emit(
-      options.topology,
-      {:cluster_awaited, Map.put(fields, :on_timeout, options.on_timeout)}
-    )
+    fields = Map.put(fields, :on_timeout, options.on_timeout)
+    Events.emit(options.topology, {:cluster_awaited, fields})
 
     fail? = outcome == :error and options.on_timeout == :fail and Node.alive?()
     if fail?, do: {:error, {:cluster_incomplete, seen}}, else: :ignore

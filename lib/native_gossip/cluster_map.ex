@@ -1,17 +1,8 @@
 defmodule NativeGossip.ClusterMap do
   @moduledoc """
-  The cluster at a glance, as returned by `NativeGossip.map/2`. IEx and `IO.puts/1` print it as text:
+  The cluster at a glance, as returned by `NativeGossip.map/2`. IEx and `IO.puts/1` print it as text,
+  [as in the manual](operations.md#see-the-whole-cluster).
 
-  ```text
-  lan: 3 nodes, 3 answered. Asked by a@10.0.0.5, 2026-01-01 12:00:00Z
-
-                1               2               3
-  1 a@10.0.0.5  .               = 0.4s eth0 0%  = 0.4s eth0 0%
-  2 b@10.0.0.6  = !             .               = 0.4s eth0 0%
-  3 c@10.0.0.7  = 0.4s eth0 0%  = 0.4s eth0 0%  .
-  ```
-
-  Each row shows what a node hears: here, b is connected to a but doesn't hear it. A legend and the findings follow.
   Up to 512 nodes are asked. The text draws up to 64 and the HTML up to 200, starting with those that have findings.
 
   | field | meaning |
@@ -24,7 +15,7 @@ defmodule NativeGossip.ClusterMap do
   alias NativeGossip.ClusterMap.{Answer, Findings, Html, Survey, Text}
   alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Options.Arguments
-  alias NativeGossip.Output.Json
+  alias NativeGossip.Output.{Json, Words}
 
   @enforce_keys [:topology, :node, :at, :timeout_ms, :nodes]
   defstruct @enforce_keys ++ [findings: []]
@@ -120,11 +111,7 @@ defmodule NativeGossip.ClusterMap do
         %{node | status: :failed, reason: answer.failure}
 
       not answer.runs ->
-        %{
-          node
-          | status: :no_topology,
-            reason: "it runs #{NativeGossip.Output.Words.list(answer.topologies)}"
-        }
+        %{node | status: :no_topology, reason: "it runs #{Words.list(answer.topologies)}"}
 
       true ->
         reported = Map.take(answer, [:draining, :interval_ms, :faults, :refused, :omitted])

@@ -109,10 +109,9 @@ defmodule NativeGossip.Native do
   # If this failed, all that a user would see is an undefined function, or a release that doesn't boot.
   @doc false
   def load do
-    case :erlang.load_nif(
-           :filename.join(:code.priv_dir(:native_gossip), ~c"native/native_gossip_nif"),
-           0
-         ) do
+    path = :filename.join(:code.priv_dir(:native_gossip), ~c"native/native_gossip_nif")
+
+    case :erlang.load_nif(path, 0) do
       :ok -> :persistent_term.put(__MODULE__, nil)
       {:error, {reason, _}} = in_use when reason in [:reload, :upgrade, :old_code] -> in_use
       {:error, {_reason, text}} -> :persistent_term.put(__MODULE__, text)

@@ -124,31 +124,20 @@ defmodule NativeGossip.Peer do
       printable(inspect(peer.name)),
       state(peer),
       "#{span(peer.heard_ms)} ago",
-      from(peer) || "-",
+      from(peer),
       peer.interface || "-",
       sends(peer),
-      lost(peer) || "-",
-      clock(peer.clock_ms) || "-"
+      lost(peer),
+      clock(peer.clock_ms)
     ]
   end
 
   @doc false
   @spec sentence(t) :: String.t()
   def sentence(peer) do
-    from = from(peer)
-    source = if from, do: " from #{from}#{on(peer.interface)}", else: ""
-    lost = lost(peer)
-    clock = clock(peer.clock_ms)
-
-    [
-      "#{printable(inspect(peer.name))} #{state(peer)}",
-      "heard #{span(peer.heard_ms)} ago#{source}",
-      sends(peer),
-      lost && "#{lost} lost",
-      clock && "clock #{clock}"
-    ]
-    |> Enum.filter(& &1)
-    |> Enum.join(", ")
+    [name, state, heard, from, _interface, sends, lost, clock] = row(peer)
+    link = if peer.loss, do: ", #{lost} lost, clock #{clock}"
+    "#{name} #{state}, heard #{heard} from #{from}#{on(peer.interface)}, #{sends}#{link}"
   end
 
   defp state(%{state: {:backing_off, until_ms, failures}, cause: cause}),
@@ -160,16 +149,16 @@ defmodule NativeGossip.Peer do
   defp because(nil), do: ""
   defp because(cause), do: ": #{cause}"
 
-  defp from(%{address: nil}), do: nil
+  defp from(%{address: nil}), do: "-"
   defp from(peer), do: address({peer.address, peer.port})
 
   defp sends(%{secret: secret} = peer) when secret in [nil, 1], do: form(peer.heartbeat_form)
   defp sends(peer), do: "#{form(peer.heartbeat_form)} with secret #{peer.secret}"
 
-  defp lost(%{loss: nil}), do: nil
+  defp lost(%{loss: nil}), do: "-"
   defp lost(peer), do: "#{Float.round(peer.loss, 1)} %"
 
-  defp clock(nil), do: nil
+  defp clock(nil), do: "-"
   defp clock(ms) when abs(ms) < 1_000, do: "#{sign(ms)}#{abs(ms)} ms"
   defp clock(ms), do: sign(ms) <> span(ms)
 
@@ -180,7 +169,6 @@ defmodule NativeGossip.Peer do
   end
 
   defimpl Inspect do
-    def inspect(peer, _opts),
-      do: "#NativeGossip.Peer<" <> NativeGossip.Peer.sentence(peer) <> ">"
+    def inspect(peer, _opts), do: "#NativeGossip.Peer<#{peer}>"
   end
 end

@@ -185,11 +185,6 @@ defmodule NativeGossip.Status do
   end
 
   defimpl Inspect do
-    import Inspect.Algebra
-
-    def inspect(status, _options) do
-      lines = status |> @for.lines() |> Enum.intersperse(line()) |> concat()
-      concat(["#NativeGossip.Status<", nest(lines, 2), line(), ">"])
-    end
+    def inspect(status, _options), do: "#NativeGossip.Status<#{status}\n>"
   end
 end

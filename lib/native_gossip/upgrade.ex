@@ -4,7 +4,7 @@ defmodule NativeGossip.Upgrade do
   # supervisor and started again. Connections between nodes belong to Erlang and stay open.
 
   alias NativeGossip.{Epmd, Native}
-  alias NativeGossip.Topology.{Directory, Loop}
+  alias NativeGossip.Topology.Directory
 
   # The key of a list of `{supervisor, child_id}`. Another version of this module reads it, so keep the format.
   @stopped __MODULE__
@@ -71,7 +71,7 @@ defmodule NativeGossip.Upgrade do
   defp format_reason({:EXIT, reason}), do: format_reason(reason)
 
   defp format_reason({reason, stack}) when is_list(stack),
-    do: Exception.message(Exception.normalize(:error, reason, Loop.without_arguments(stack)))
+    do: Exception.message(Exception.normalize(:error, reason))
 
   defp format_reason(reason), do: Exception.format_exit(reason)
 

@@ -7,10 +7,10 @@ defmodule NativeGossip.MishapsTest do
   import ExUnit.CaptureLog
 
   alias Cluster.Strategy.State
-  alias NativeGossip.{Native, Options, Strategy}
-  alias NativeGossip.Topology.{Loop, Seeds}
-  alias NativeGossip.Test.Topology
+  alias NativeGossip.{Options, Strategy}
   alias NativeGossip.Dev.{Await, FreePort}
+  alias NativeGossip.Test.Topology
+  alias NativeGossip.Topology.{Loop, Seeds}
 
   @moduletag :capture_log
 
@@ -148,10 +148,10 @@ defmodule NativeGossip.MishapsTest do
       try do
         Strategy.init({cluster, %{options | port: -1}, []})
       rescue
-        ErlangError -> __STACKTRACE__
+        error in ErlangError -> [error | __STACKTRACE__]
       end
 
-    assert {Native, :open, 2, _} = hd(stack)
+    assert [%ErlangError{}, {Loop, :open, 3, _} | _] = stack
     refute shown(stack) =~ @secret
   end
 

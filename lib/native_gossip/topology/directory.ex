@@ -97,9 +97,7 @@ defmodule NativeGossip.Topology.Directory do
     end
   end
 
-  defp running([]),
-    do: "Start Cluster.Supervisor with NativeGossip.Strategy"
-
+  defp running([]), do: "Start the child NativeGossip, or Cluster.Supervisor"
   defp running(entries), do: "Running: #{Words.list(entries, &inspect(&1.topology))}"
 
   @doc "The supervisor of a strategy and its child spec, or nil if no supervisor can restart it."

@@ -34,9 +34,8 @@ defmodule NativeGossip.Topology.Loop do
     if error = Native.load_error(), do: raise("#{failed.()}: #{error}")
     Native.open(options, refresh_ms)
   rescue
-    error ->
-      reraise readable(error, failed.()),
-              without_arguments(__STACKTRACE__)
+    # With a new stack trace: that of a NIF has its arguments, and with them the secret.
+    error -> raise readable(error, failed.())
   end
 
   defp readable(%ErlangError{original: {errno, text}}, failed) when is_binary(text) do
@@ -45,20 +44,6 @@ defmodule NativeGossip.Topology.Loop do
   end
 
   defp readable(error, _failed), do: error
-
-  @doc "Replaces the arguments in a stack trace by their number: logs print them, and the secret may be among them."
-  @spec without_arguments(Exception.stacktrace()) :: Exception.stacktrace()
-  def without_arguments(stack) do
-    for call <- stack do
-      case call do
-        {module, function, arguments, location} when is_list(arguments) ->
-          {module, function, length(arguments), location}
-
-        other ->
-          other
-      end
-    end
-  end
 
   @spec start_link(Directory.entry()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
