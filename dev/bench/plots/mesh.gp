@@ -8,11 +8,9 @@ set yrange [0.02:*]
 set xrange [8:320]
 set xtics (10, 30, 60, 100)
 
-# Where a line and that of the list end in one place, their names stand above each other.
+# If both lines end in one place, their names stand above each other.
 name(y) = last("formation", "nodes", y)
 plot rows("formation", "nodes", "stock") using 1:($2 / 1000) with linespoints linestyle 2, \
      rows("formation", "nodes", "ours") using 1:($2 / 1000) with linespoints linestyle 1, \
-     rows("formation", "nodes", "at_once") using 1:($2 / 1000) with linespoints linestyle 3, \
      name("stock") using 1:($2 / 1000):(sprintf("stock strategy, %.2g s", $2 / 1000)) with labels left offset 1.2,0 textcolor "#1d4ed8", \
-     name("ours") using 1:($2 / 1000):(sprintf("this strategy, %.2g s", $2 / 1000)) with labels left offset 1.2,0.7 textcolor "#c2410c", \
-     name("at_once") using 1:($2 / 1000):(sprintf("a list of all names, %.2g s", $2 / 1000)) with labels left offset 1.2,-0.7 textcolor "#555555"
+     name("ours") using 1:($2 / 1000):(sprintf("native_gossip, %.2g s", $2 / 1000)) with labels left offset 1.2,0.7 textcolor "#c2410c"
