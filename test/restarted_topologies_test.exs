@@ -70,7 +70,7 @@ defmodule NativeGossip.RestartedTopologiesTest do
 
     # The exception's own words, without the arguments.
     assert error.message =~
-             ":undefined_later: function NoLongerThere.start_link/1 is undefined"
+             ~r":undefined_later: .*function NoLongerThere.start_link/1 is undefined"
 
     refute error.message =~ @secret
   end

@@ -69,6 +69,7 @@ defmodule NativeGossip.Upgrade do
 
   # The arguments in a stack trace may contain the secret.
   defp format_reason({:EXIT, reason}), do: format_reason(reason)
+  defp format_reason({:undef, stack}), do: Exception.format_banner(:error, :undef, stack)
 
   defp format_reason({reason, stack}) when is_list(stack),
     do: Exception.message(Exception.normalize(:error, reason))
