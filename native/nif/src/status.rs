@@ -36,7 +36,7 @@ pub(crate) fn status_map<'a>(env: Env<'a>, status: &Status) -> Term<'a> {
         interval_ms: millis(status.longest_gap),
         overloaded: status.is_overloaded,
         readiness: readiness_map(env, &status.readiness),
-        peers: named(env, status.peers.iter().copied()),
+        peers: named(env, status.census.states.iter().copied()),
         heard: status.census.heard,
         unconnected: status.census.unconnected,
         problems: problems.collect::<Vec<_>>(),

@@ -24,16 +24,6 @@ impl Peers {
         readiness
     }
 
-    /// Returns the number of peers in each state.
-    pub(crate) fn count_states(&self, now: Time) -> Vec<(&'static str, usize)> {
-        let mut counts: Vec<_> = PeerState::NAMES.iter().map(|name| (*name, 0)).collect();
-        for peer in self.table.values() {
-            let name = peer.public_state(now).name();
-            counts.iter_mut().filter(|(other, _)| *other == name).for_each(|(_, n)| *n += 1);
-        }
-        counts
-    }
-
     /// `interface` returns the name of the interface with this index.
     pub(crate) fn status(
         &self,
@@ -49,8 +39,16 @@ impl Peers {
         recent: Duration,
         interface: impl Fn(u32) -> Option<String>,
     ) -> Census {
-        let mut census = Census::default();
-        for (node, peer) in self.table.iter().filter(|(_, peer)| !peer.is_leaving()) {
+        let states = PeerState::NAMES.iter().map(|name| (*name, 0)).collect();
+        let mut census = Census { states, ..Census::default() };
+        for (node, peer) in &self.table {
+            let state = peer.public_state(now).name();
+            if let Some((_, count)) = census.states.iter_mut().find(|(name, _)| *name == state) {
+                *count += 1;
+            }
+            if peer.is_leaving() {
+                continue;
+            }
             // A node that was killed is gone at once, however lately it was heard.
             if now - peer.heard_at <= recent && !peer.is_missed() {
                 census.heard += 1;

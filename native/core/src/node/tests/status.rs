@@ -132,7 +132,7 @@ fn a_peer_that_leaves_is_leaving_while_it_is_connected_and_has_left_then() {
     assert_eq!(peer(&host, secs(3)).state, PeerState::Leaving);
     host.node.report(secs(4), &name("peer@host"), Report::Down);
     assert_eq!(peer(&host, secs(4)).state, PeerState::Left);
-    let counts = host.node.status(secs(4)).peers;
+    let counts = host.node.status(secs(4)).census.states;
     assert_eq!(counts.iter().map(|(_, n)| n).sum::<usize>(), 1);
     assert!(counts.contains(&("left", 1)));
 }
