@@ -81,6 +81,7 @@ impl Driver {
         slice: Duration,
         mut announce: impl FnMut(&NodeName),
     ) -> io::Result<Vec<Event>> {
+        let counted = self.node.counters();
         let began = self.clock.time();
         let mut ends = began + slice;
         let mut headers = Headers::new();
@@ -117,7 +118,10 @@ impl Driver {
             // While there are more packets, this only looks for interface changes.
             self.sleep(if has_more { Time::ZERO } else { deadline }, is_paused)?;
         }
-        self.handle.publish_readiness(self.node.readiness(self.clock.now()));
+        // This visits every peer, and most slices before a question see no packet.
+        if self.node.counters() != counted {
+            self.handle.publish_readiness(self.node.readiness(self.clock.now()));
+        }
         Ok(self.node.take_events())
     }
 

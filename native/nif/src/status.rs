@@ -35,7 +35,7 @@ pub(crate) fn status_map<'a>(env: Env<'a>, status: &Status) -> Term<'a> {
         send_failures: status.send_failures,
         interval_ms: millis(status.longest_gap),
         overloaded: status.is_overloaded,
-        readiness: readiness_map(env, &status.readiness),
+        readiness: readiness_map(env, &status.census.readiness),
         peers: named(env, status.census.states.iter().copied()),
         heard: status.census.heard,
         unconnected: status.census.unconnected,

@@ -14,13 +14,7 @@ const REPORTED: usize = 32;
 impl Peers {
     pub(crate) fn readiness(&self, now: Time, secrets: usize) -> Readiness {
         let mut readiness = Readiness { unsigned: 0, signed: vec![0; secrets] };
-        for peer in self.table.values().filter(|peer| now <= peer.heard_at + DAY) {
-            let place = peer.secret_index.filter(|_| peer.form.is_signed());
-            match place.and_then(|place| readiness.signed.get_mut(place)) {
-                Some(count) => *count += 1,
-                None => readiness.unsigned += 1,
-            }
-        }
+        self.table.values().for_each(|peer| peer.count_in(&mut readiness, now));
         readiness
     }
 
@@ -37,11 +31,14 @@ impl Peers {
         &self,
         now: Time,
         recent: Duration,
+        secrets: usize,
         interface: impl Fn(u32) -> Option<String>,
     ) -> Census {
         let states = PeerState::NAMES.iter().map(|name| (*name, 0)).collect();
-        let mut census = Census { states, ..Census::default() };
+        let readiness = Readiness { unsigned: 0, signed: vec![0; secrets] };
+        let mut census = Census { states, readiness, ..Census::default() };
         for (node, peer) in &self.table {
+            peer.count_in(&mut census.readiness, now);
             let state = peer.public_state(now).name();
             if let Some((_, count)) = census.states.iter_mut().find(|(name, _)| *name == state) {
                 *count += 1;
@@ -70,6 +67,12 @@ impl Peers {
 }
 
 impl Peer {
+    fn count_in(&self, readiness: &mut Readiness, now: Time) {
+        let place = self.secret_index.filter(|_| self.form.is_signed());
+        let count = place.and_then(|place| readiness.signed.get_mut(place));
+        *count.unwrap_or(&mut readiness.unsigned) += usize::from(now <= self.heard_at + DAY);
+    }
+
     /// Its problems. Those of the connection come with their beginning.
     fn problems(&self, now: Time, recent: Duration) -> Vec<(Problem, Time)> {
         if now - self.heard_at > recent {
