@@ -40,16 +40,24 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     await_cause(a, b, :cookie)
   end
 
-  test "`global` is known as the reason, and a call of Node.disconnect/1 isn't mistaken for it",
-       %{epmd: epmd} do
+  test "`global` is known as the reason", %{epmd: epmd} do
     [a, b, c] = for name <- ~w(a b c), do: beam(epmd, name)
     for other <- [b, c], do: assert(Beam.call(a, Node, :connect, [other.name]))
     Await.until("b and c are connected", fn -> Beam.connected(b) end, &(c.name in &1))
+    for one <- [a, b, c], do: :ok = Beam.call(one, :global, :sync, [])
     assert Beam.call(b, Node, :disconnect, [c.name])
     cause = &Beam.call(a, Probe, :run, [b.name, [connect: &1]]).cause
     Await.until("it is known", fn -> cause.(:disconnected) end, &(&1 == :kept_apart))
     assert cause.(:untried) in [:reachable, :connected]
-    assert Beam.call(b, Probe, :run, [c.name, [connect: :disconnected]]).cause == :disconnected
+  end
+
+  # With a third node, `global` may cut this pair as well.
+  test "a call of Node.disconnect/1 isn't mistaken for `global`", %{epmd: epmd} do
+    [d, e] = for name <- ~w(d e), do: beam(epmd, name)
+    assert Beam.call(d, Node, :connect, [e.name])
+    for one <- [d, e], do: :ok = Beam.call(one, :global, :sync, [])
+    assert Beam.call(d, Node, :disconnect, [e.name])
+    assert Beam.call(d, Probe, :run, [e.name, [connect: :disconnected]]).cause == :disconnected
   end
 
   test "only known words in the log count, whatever else is logged", %{epmd: epmd} do
