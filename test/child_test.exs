@@ -69,7 +69,8 @@ defmodule NativeGossip.ChildTest do
   test "the page has findings, picture and peers of the selected node", %{host: host} do
     [a, b] = for name <- ~w(a b), do: start(Lan.beam(host, [name: name] ++ @secret))
     Mesh.await([a, b])
-    assert page(a, b.name) =~ ~r/Nothing wrong found.*<svg.*Peers of b@.*<td>a@/s
+    healthy = ~r/Nothing wrong found.*<svg.*Peers of b@.*<td>a@/s
+    Await.until("the peer is shown", fn -> page(a, b.name) end, &(&1 =~ healthy))
 
     start(Lan.beam(host, [name: "c", cookie: "another"] ++ @secret))
     shown = ~r/\[cookie\].*<strong>Give both.*<svg.*>not connected<.*Peers of a@/s

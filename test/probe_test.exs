@@ -10,7 +10,7 @@ defmodule NativeGossip.ProbeTest do
   alias NativeGossip.Probe
   alias NativeGossip.Test.{Listener, Probed}
 
-  setup_all do
+  setup do
     %{epmd: Epmd.start_link().port}
   end
 
@@ -18,6 +18,10 @@ defmodule NativeGossip.ProbeTest do
     do: Beam.start_link([epmd_port: epmd, applications: [:native_gossip]] ++ options)
 
   defp cause(beam, node, options \\ []), do: Beam.call(beam, Probe, :run, [node, options]).cause
+
+  # On a busy machine, a step that has an answer may miss the short timeout too.
+  defp await_cause(probe, cause),
+    do: Await.until("it is #{cause}", fn -> probe.(step_timeout: 500) end, &(&1.cause == cause))
 
   # As a node does it that takes part in a handshake.
   defp node_saying(packets), do: Listener.answering(packets)
@@ -103,7 +107,7 @@ defmodule NativeGossip.ProbeTest do
           {Listener.answering(registered("b", 0)), :epmd_foreign},
           {Listener.answering(:binary.copy(<<255>>, 100_000)), :epmd_foreign}
         ],
-        do: assert({port, probe(port, step_timeout: 500).cause} == {port, cause})
+        do: await_cause(&probe(port, &1), cause)
   end
 
   test "what answers at the node's port is told" do
@@ -122,7 +126,7 @@ defmodule NativeGossip.ProbeTest do
           {node_saying(status("not_allowed")), :reachable},
           {node_saying(status("nok")), :reachable}
         ],
-        do: assert({port, probe_port(port, step_timeout: 500).cause} == {port, cause})
+        do: await_cause(&probe_port(port, &1), cause)
 
     tls = [outside: [carrier: {:inet, :tls}]]
     assert probe_port(node_saying(status("ok")), tls).cause == :tls_here

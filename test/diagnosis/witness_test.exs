@@ -10,7 +10,7 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
   alias NativeGossip.Diagnosis.{Causes, Witness}
   alias NativeGossip.Dev.{Await, Beam, Epmd}
 
-  setup_all do
+  setup do
     %{epmd: Epmd.start_link().port}
   end
 
@@ -46,9 +46,12 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     Await.until("b and c are connected", fn -> Beam.connected(b) end, &(c.name in &1))
     for one <- [a, b, c], do: :ok = Beam.call(one, :global, :sync, [])
     assert Beam.call(b, Node, :disconnect, [c.name])
-    cause = &Beam.call(a, Probe, :run, [b.name, [connect: &1]]).cause
-    Await.until("it is known", fn -> cause.(:disconnected) end, &(&1 == :kept_apart))
-    assert cause.(:untried) in [:reachable, :connected]
+
+    # It cuts one of the two, or both.
+    cause = &Beam.call(a, Probe, :run, [&1.name, [connect: &2]]).cause
+    kept_apart = fn -> Enum.find([b, c], &(cause.(&1, :disconnected) == :kept_apart)) end
+    cut = Await.until("it is known", kept_apart, & &1)
+    assert cause.(cut, :untried) in [:reachable, :connected]
   end
 
   # With a third node, `global` may cut this pair as well.

@@ -81,7 +81,7 @@ defmodule NativeGossip.Network.ResolveTest do
     [here, there, elsewhere] = Enum.map(1..3, &Lan.host(context.network, &1))
     [one, _other] = beams = [start(here), start(there)]
     Mesh.await(beams)
-    assert address(one, ~c"room2") == {:ok, {10, 77, 0, 2}}
+    Await.until("it is heard", fn -> address(one, ~c"room2") end, &(&1 == {:ok, {10, 77, 0, 2}}))
 
     # Only the copies arrive, so each of them is new.
     Filter.drop_udp_of(here, there, 45_892)

@@ -64,8 +64,8 @@ defmodule NativeGossip.Network.RouteTest do
 
     Mesh.await(beams)
 
+    [warning] = Await.until("it is logged", fn -> Lan.lines(crowded, :warning) end, &(&1 != []))
     assert memberships(crowded) == ["eth0" | Enum.take(bridges, 19)]
-    [warning] = Lan.lines(crowded, :warning)
 
     assert warning =~
              "can't join 233.252.1.32 on 5 of 25 interfaces, including br20 (172.17.19.1), "

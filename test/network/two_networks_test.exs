@@ -13,9 +13,9 @@ defmodule NativeGossip.Network.TwoNetworksTest do
   setup %{network: network} = context do
     hub = Lan.host(network, 1, lans: context[:lans] || [0, 1])
 
-    beams = [
-      Lan.beam(hub) | for(lan <- 0..1, do: Lan.beam(Lan.host(network, 2 + lan, lans: [lan])))
-    ]
+    hosts = [hub | for(lan <- 0..1, do: Lan.host(network, 2 + lan, lans: [lan]))]
+    # Who is connected has to show who was heard.
+    beams = Enum.map(hosts, &Lan.beam(&1, connect_all: false))
 
     [_, n2, n3] = beams
     # No answer of theirs reaches its name from the second LAN: it is n1 that has to connect.
