@@ -12,7 +12,7 @@ defmodule NativeGossip.Faults.PanicTest do
 
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
   alias NativeGossip.Test.{Amount, ReferencePeer, Rust, Topology, Traffic}
-  alias NativeGossip.Test.Faults.{Holdings, Opens}
+  alias NativeGossip.Test.Faults.Holdings
 
   @moduletag :tmp_dir
 
@@ -33,7 +33,7 @@ defmodule NativeGossip.Faults.PanicTest do
       other = Beam.call(beam, Inside, :strategy, [:other])
       await_counters(beam, :other, &(&1.accepted > 0))
       await_counters(beam, :lan, &(&1.echoed > 0))
-      before = %{sockets: 1, loops: 2} = held(beam, context.port)
+      before = %{sockets: 1, loops: 2} = Holdings.of(beam, context.port)
       %{accepted: heard} = Beam.call(beam, Inside, :counters, [:other])
 
       # Cluster.Supervisor stands three in five seconds, and then ends all that it started.
@@ -45,7 +45,7 @@ defmodule NativeGossip.Faults.PanicTest do
 
       Await.until(
         "it holds #{inspect(before)}",
-        fn -> held(beam, context.port) end,
+        fn -> Holdings.of(beam, context.port) end,
         &(&1 == before)
       )
 
@@ -105,11 +105,6 @@ defmodule NativeGossip.Faults.PanicTest do
   defp await_counters(beam, topology, accept?) do
     counters = fn -> Beam.call(beam, Inside, :counters, [topology]) end
     Await.until("#{topology} has counted", counters, &(&1 != nil and accept?.(&1)))
-  end
-
-  defp held(beam, port) do
-    :ok = Beam.call(beam, Opens, :collect, [])
-    Holdings.of(beam, port)
   end
 
   # What a panic prints goes to the standard error of its VM, which would be ours.

@@ -47,8 +47,8 @@ impl Driver {
     /// The system has no file descriptors left.
     pub fn new(mut config: Config, network: NetworkConfig) -> io::Result<(Self, Handle)> {
         config.beam = Some(*BEAM);
-        let (poller, waker) = Poller::new()?;
-        let (handle, commands) = Handle::new(waker);
+        let poller = Poller::new()?;
+        let (handle, commands) = Handle::new(poller.waker());
         let hears_groups = sys::hears_groups(network.if_addr);
         let driver = Self {
             node: Node::new(config, &network, hears_groups, rand::make_rng()),

@@ -2,7 +2,11 @@
 //!
 //! By mio, as `polling` registers sockets by an unsafe function, and this workspace forbids unsafe code.
 
-use std::{io, time::Duration};
+use std::{
+    io,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use mio::{Events, Interest, Poll, Token, Waker, event::Source};
 
@@ -14,13 +18,20 @@ const COMMAND: Token = Token(2);
 pub(crate) struct Poller {
     poll: Poll,
     events: Events,
+    /// Owned here, so that its descriptor closes with the loop, not when the BEAM collects the last reference to that.
+    waker: Arc<Waker>,
 }
 
 impl Poller {
-    pub(crate) fn new() -> io::Result<(Self, Waker)> {
+    pub(crate) fn new() -> io::Result<Self> {
         let poll = Poll::new()?;
-        let waker = Waker::new(poll.registry(), COMMAND)?;
-        Ok((Self { poll, events: Events::with_capacity(3) }, waker))
+        let waker = Arc::new(Waker::new(poll.registry(), COMMAND)?);
+        Ok(Self { poll, events: Events::with_capacity(3), waker })
+    }
+
+    /// Lets other threads end the sleep.
+    pub(crate) fn waker(&self) -> Weak<Waker> {
+        Arc::downgrade(&self.waker)
     }
 
     /// From now on, `source` ends the sleep. Closing it is enough to forget it.

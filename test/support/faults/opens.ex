@@ -46,12 +46,13 @@ defmodule NativeGossip.Test.Faults.Opens do
 
   @doc """
   Opens a loop in a process that ends, and waits until the loop is closed, though a reference to it
-  is still held here. The counters that it was closed with are returned.
+  is held for good. The counters that it was closed with are returned.
   """
   @spec orphan(keyword) :: %{atom => non_neg_integer}
   def orphan(config) do
     options = Options.validate!(config, :orphaned)
-    loop = Task.await(Task.async(fn -> Native.open(options, nil) end))
+    loop = Task.await(Task.async(fn -> Native.open(options, nil) end), :infinity)
+    :persistent_term.put(__MODULE__, loop)
     await_none()
     Native.counters(loop)
   end
@@ -59,16 +60,9 @@ defmodule NativeGossip.Test.Faults.Opens do
   @doc "Memory that the VM has in use, in bytes, after every process was collected."
   @spec memory :: pos_integer
   def memory do
-    :ok = collect()
+    Enum.each(Process.list(), &:erlang.garbage_collect/1)
     :erlang.memory(:total)
   end
-
-  @doc """
-  Collects every process. A supervisor that idles keeps what it was told of the last crash, and in
-  it the arguments of the call that crashed: a reference to a loop, closed but for its waker.
-  """
-  @spec collect :: :ok
-  def collect, do: Enum.each(Process.list(), &:erlang.garbage_collect/1)
 
   defp await_none do
     Await.until("no loop is open", &Native.loops/0, &(&1 == 0))

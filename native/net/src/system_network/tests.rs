@@ -21,7 +21,7 @@ fn network(loopback: IpAddr) -> SystemNetwork {
         broadcast_only: false,
         receive_limit: 1,
     };
-    SystemNetwork::new(config, Poller::new().expect("a poller").0)
+    SystemNetwork::new(config, Poller::new().expect("a poller"))
 }
 
 fn seed_error(network: &mut SystemNetwork) -> (SocketAddr, SystemError) {
