@@ -46,7 +46,7 @@ defmodule NativeGossip.Dev.Beam do
         wait_boot: Patience.ms(@boot_ms)
       })
 
-    os_pid = peer |> :peer.call(:os, :getpid, []) |> List.to_integer()
+    os_pid = peer |> :peer.call(:os, :getpid, [], @call_ms) |> List.to_integer()
     beam = %__MODULE__{peer: peer, name: name && String.to_atom(name), os_pid: os_pid}
     {:ok, _} = call(beam, :application, :ensure_all_started, [:elixir])
     {:ok, _} = call(beam, Application, :ensure_all_started, [:logger])

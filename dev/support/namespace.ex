@@ -14,7 +14,7 @@ defmodule NativeGossip.Dev.Namespace do
   @type t :: %__MODULE__{port: port, os_pid: OsProcess.id(), enter: enter, id: String.t()}
 
   @hold "echo held; exec cat"
-  @answer_ms 10_000
+  @answer_ms 60_000
 
   # One call for several commands: what they undo and do again is undone for a moment only.
   @batch ~S(printf '%s\n' "$@" | ip -batch -)

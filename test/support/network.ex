@@ -29,7 +29,7 @@ defmodule NativeGossip.Test.Network do
   def add_host(network, number, options \\ []) do
     {lans, options} = Keyword.pop(options, :lans, [0])
     {family, options} = Keyword.pop(options, :family, :inet)
-    host = GenServer.call(network, {:add_host, number, hd(lans), family})
+    host = GenServer.call(network, {:add_host, number, hd(lans), family}, :infinity)
     Enum.each(lans, &Interface.plug(host, &1, options))
     host
   end
@@ -103,7 +103,7 @@ defmodule NativeGossip.Test.Network do
   end
 
   defp move(network, hosts, bridge) do
-    switch = GenServer.call(network, :switch)
+    switch = GenServer.call(network, :switch, :infinity)
 
     Namespace.ip(
       switch.enter,

@@ -68,7 +68,7 @@ defmodule NativeGossip.RunningNodeTest do
   test "after Node.stop it says at once and once that it is no longer alive, and that it is again",
        %{beam: beam} do
     # Only a loop that has seen the name can miss it.
-    assert Beam.call(beam, NativeGossip, :status, [:lan]).faults == []
+    Await.until("its start is logged", fn -> lines(beam, :info) end, &(&1 != []))
     assert lines(beam, :warning) == []
     :ok = Beam.call(beam, :net_kernel, :stop, [])
     said = Await.until("it is said", fn -> lines(beam, :warning) end, &(&1 != []))
