@@ -27,6 +27,9 @@ const COALESCING_TIME: Duration = Duration::from_micros(250);
 /// which may have to load a dozen modules.
 const EVENT_DELAY: Duration = Duration::from_millis(50);
 
+/// Counting the readiness visits every peer, and each question ends a slice. So it is this rare, unless there are events.
+const READINESS_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Identifies this process, so that its nodes recognise each other's heartbeats.
 static BEAM: LazyLock<u32> = LazyLock::new(rand::random);
 
@@ -38,6 +41,7 @@ pub struct Driver {
     clock: Clock,
     handle: Handle,
     commands: crossbeam_channel::Receiver<Command>,
+    readiness_due: Time,
 }
 
 impl Driver {
@@ -57,6 +61,7 @@ impl Driver {
             clock: Clock::new(),
             handle: handle.clone(),
             commands,
+            readiness_due: Time::ZERO,
         };
         handle.publish_readiness(driver.node.readiness(driver.clock.now()));
         Ok((driver, handle))
@@ -81,7 +86,6 @@ impl Driver {
         slice: Duration,
         mut announce: impl FnMut(&NodeName),
     ) -> io::Result<Vec<Event>> {
-        let counted = self.node.counters();
         let began = self.clock.time();
         let mut ends = began + slice;
         let mut headers = Headers::new();
@@ -118,9 +122,10 @@ impl Driver {
             // While there are more packets, this only looks for interface changes.
             self.sleep(if has_more { Time::ZERO } else { deadline }, is_paused)?;
         }
-        // This visits every peer, and most slices before a question see no packet.
-        if self.node.counters() != counted {
-            self.handle.publish_readiness(self.node.readiness(self.clock.now()));
+        let now = self.clock.now();
+        if self.node.has_events() || now.time >= self.readiness_due {
+            self.handle.publish_readiness(self.node.readiness(now));
+            self.readiness_due = now.time + READINESS_INTERVAL;
         }
         Ok(self.node.take_events())
     }
