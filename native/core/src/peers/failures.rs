@@ -98,6 +98,11 @@ impl Failures {
         self.attempts.count.saturating_add(self.ends.count)
     }
 
+    /// Whether it stays down on purpose, although no attempt has failed.
+    pub(super) fn is_held_down(&self) -> bool {
+        self.is_flapping() && self.attempts.count == 0
+    }
+
     /// Whether connections keep ending. Hurrying then only makes `global` cut more of them.
     pub(super) fn is_flapping(&self) -> bool {
         self.ends.count >= FLAPS

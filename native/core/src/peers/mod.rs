@@ -280,17 +280,26 @@ impl Peers {
         self.dials.cancel(peer.state.turn(), node);
         self.connected -= usize::from(peer.is_up());
         let recheck_at = self.refresh_interval.map(|interval| now + interval);
-        let was_unreachable = peer.failures.attempts() > 0;
+        let was_away = !peer.is_up() && !peer.failures.is_held_down();
         events.extend(peer.report(now, node, report, recheck_at));
         if !peer.is_up() {
+            // It is queued without a heartbeat, so that the end of the fault can advance it.
+            if let Some(path) = peer.path
+                && peer.failures.is_held_down()
+                && !peer.is_leaving()
+            {
+                let at = peer.failures.retry_at;
+                peer.state = State::Queued { at, yields_since: None };
+                self.dials.add(at, node.clone(), path.source.ip(), true);
+            }
             return peer.is_missed() && !peer.is_leaving();
         }
         self.connected += 1;
         if let Some(source) = peer.named_by.take() {
             self.new_names.give_back(source);
         }
-        // A fault is over, and may have been what made others wait. `global` connects the rest of them.
-        if was_unreachable
+        // A fault may be over, and may have been what made others wait. `global` connects the rest of them.
+        if was_away
             && let Some(next) = self.dials.advance_retry(now)
             && let Some(next) = self.table.get_mut(&next)
         {

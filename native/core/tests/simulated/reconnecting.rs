@@ -51,21 +51,44 @@ fn nodes_connect_at_their_next_heartbeat_after_a_minute_behind_a_firewall() {
     }
 }
 
-#[test]
-fn a_connection_that_ends_again_stays_down_until_an_unreachable_peer_is_back() {
-    let config = Config { heartbeat_interval: millis(200), ..signing() };
-    let mut cluster = settle(Cluster::new(3, &config, 1), 1);
-    for _ in 0..2 {
-        cluster.pass(secs(5));
+/// Three nodes. n0 hasn't been connected to n2 for long, and its connection to n1 has just ended for the third time.
+fn flapping() -> Cluster {
+    let mut cluster = settle(Cluster::new(3, &signing(), 1), 1);
+    cluster.stop(2);
+    for _ in 0..3 {
+        cluster.pass(secs(10));
         cut(&mut cluster, Report::Down);
     }
-    let attempts = |cluster: &Cluster| cluster.beams[0].node.counters().announced;
-    let before = attempts(&cluster);
+    cluster
+}
+
+#[test]
+fn a_connection_that_keeps_ending_stays_down_for_four_seconds() {
+    let mut cluster = flapping();
+    let down_for = cluster.wait_for("n0 has n1", secs(10), |c| c.connected.contains(&(0, 1)));
+    assert_eq!(down_for, secs(4));
+}
+
+#[test]
+fn a_peer_that_is_back_ends_that_wait_whether_attempts_failed_or_it_was_not_heard() {
+    for reports in [&[Report::Unreachable, Report::Connected][..], &[Report::Connected]] {
+        let mut cluster = flapping();
+        reports.iter().for_each(|report| cluster.report(0, 2, *report));
+        cluster.wait_for("n0 has n1", millis(5), |c| c.connected.contains(&(0, 1)));
+    }
+}
+
+#[test]
+fn a_peer_that_dies_during_that_wait_is_dialled_once_and_is_no_problem() {
+    let mut cluster = flapping();
+    cluster.stop(1);
     cluster.pass(secs(1));
-    assert_eq!(attempts(&cluster), before);
-    cluster.report(0, 2, Report::Unreachable);
-    cluster.report(0, 2, Report::Connected);
-    cluster.wait_for("n0 dials n1", millis(5), |cluster| attempts(cluster) > before);
+    cluster.forget();
+    let before = cluster.beams[0].node.counters().announced;
+    cluster.pass(secs(10));
+    let status = cluster.beams[0].node.status(cluster.moment(0));
+    assert_eq!((status.counters.announced - before, status.census.problems.len()), (1, 0));
+    assert_eq!(cluster.events, []);
 }
 
 #[test]
