@@ -98,6 +98,11 @@ impl Failures {
         self.attempts.count.saturating_add(self.ends.count)
     }
 
+    /// After a lost connection, one failed attempt is normal.
+    pub(super) fn may_have_stopped(&self) -> bool {
+        self.ends.count > 0 && self.attempts.count == 1
+    }
+
     /// Whether it stays down on purpose, although no attempt has failed.
     pub(super) fn is_held_down(&self) -> bool {
         self.is_flapping() && self.attempts.count == 0

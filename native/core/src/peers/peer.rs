@@ -144,9 +144,7 @@ impl Peer {
             Report::Unreachable => {
                 self.state = State::Idle { is_lost: false };
                 self.failures.attempt_failed(now);
-                // After a lost connection, one failure is normal: the node may have stopped.
-                let is_expected = self.is_leaving()
-                    || self.logged == Logged::Disconnected && self.failures.attempts() == 1;
+                let is_expected = self.is_leaving() || self.failures.may_have_stopped();
                 let may_log =
                     !is_expected && self.logged != Logged::Unreachable && self.lines.take(now);
                 (may_log && self.log(Logged::Unreachable))

@@ -3,7 +3,7 @@
 use native_gossip_core::{Engine, Fault, NodeName, Now, Received, Refusal, Report, Time, WallTime};
 use rand::{SeedableRng, rngs::StdRng};
 
-use crate::simulation::{Cluster, Plan, millis, required, secs, settle};
+use crate::simulation::{Cluster, Plan, millis, required, secs, settle, signing};
 
 fn pair() -> Cluster {
     settle(Cluster::new(2, &required(), 1), 1)
@@ -62,6 +62,18 @@ fn a_failed_attempt_is_only_a_problem_if_the_peer_is_heard_afterwards() {
     cluster.no_tcp = false;
     cluster.wait_for("they connect", secs(5), Cluster::is_full_mesh);
     assert!(problems(&cluster).is_empty());
+}
+
+#[test]
+fn a_peer_that_restarts_unreachable_is_logged_as_such_before_it_is_probed() {
+    let mut cluster = settle(Cluster::new(2, &signing(), 1), 1);
+    cluster.leave(1);
+    cluster.forget();
+    cluster.no_tcp = true;
+    cluster.start(1, &signing());
+    cluster.pass(secs(5));
+    let of_n0 = cluster.events.iter().filter(|(n, _)| *n == 0).map(|(_, event)| event.name());
+    assert_eq!(of_n0.collect::<Vec<_>>(), ["peer_unreachable", "probe_due"]);
 }
 
 #[test]
