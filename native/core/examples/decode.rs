@@ -80,7 +80,7 @@ fn decode_lines(config: Config) -> Result<(), String> {
         let written = match received {
             Received::Peer(heartbeat) => writeln!(out, "node {}", heartbeat.node),
             Received::Copy(heartbeat) => writeln!(out, "copy {}", heartbeat.node),
-            Received::Refused(cause) => writeln!(out, "reject {cause}"),
+            Received::Refused(cause) => writeln!(out, "reject {}", cause.name()),
             // This engine is not alive, and has no name.
             Received::Echo => writeln!(out, "echo"),
         };

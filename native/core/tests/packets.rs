@@ -70,7 +70,7 @@ fn shown(received: &Received) -> String {
     match received {
         Received::Peer(heartbeat) => format!("node {}", heartbeat.node),
         Received::Copy(heartbeat) => format!("copy {}", heartbeat.node),
-        Received::Refused(cause) => format!("reject {cause}"),
+        Received::Refused(cause) => format!("reject {}", cause.name()),
         Received::Echo => "echo".into(),
     }
 }
