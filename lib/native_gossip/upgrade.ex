@@ -30,15 +30,12 @@ defmodule NativeGossip.Upgrade do
 
   @doc "Raises `ArgumentError` if a strategy has no supervisor that can restart it."
   @spec check_topologies() :: :ok
-  def check_topologies do
-    _children = children(Directory.all())
-    :ok
-  end
+  def check_topologies, do: Enum.each(Directory.all(), &child/1)
 
   @doc "Stops all strategies, and returns when their sockets are closed."
   @spec stop_topologies() :: :ok
   def stop_topologies do
-    children = children(Directory.all())
+    children = Enum.flat_map(Directory.all(), &child/1)
     :persistent_term.put(@stopped, Enum.uniq(:persistent_term.get(@stopped, []) ++ children))
     for {supervisor, id} <- children, do: :ok = Supervisor.terminate_child(supervisor, id)
     # The other version may not have the module.
@@ -85,8 +82,6 @@ defmodule NativeGossip.Upgrade do
     # The supervisor is gone, and starts its children when it returns.
     :exit, {:noproc, _} -> :ok
   end
-
-  defp children(running), do: Enum.flat_map(running, &child/1)
 
   defp child(%{topology: topology, strategy: strategy} = entry) do
     case Directory.child(entry) do
