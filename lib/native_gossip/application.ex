@@ -6,6 +6,8 @@ defmodule NativeGossip.Application do
 
   @impl true
   def start(_type, _args) do
+    # Outside a release, the first attempt to connect would wait 10 ms for these to load.
+    _ = :code.ensure_modules_loaded([Node, MapSet, Enumerable.MapSet])
     :ok = Log.attach()
     _ = Log.add_filter()
 
