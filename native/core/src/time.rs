@@ -7,9 +7,10 @@ use std::{
 
 use rand_core::Rng;
 
-/// A moment of the monotonic clock, which never runs backwards.
+/// A moment of the monotonic clock, which never runs backwards. In nanoseconds: a peer has a dozen, and a `Duration` is
+/// twice as large.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Time(Duration);
+pub struct Time(u64);
 
 /// A moment of the wall clock, which may be wrong and may be set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -25,14 +26,15 @@ pub struct Now {
 }
 
 impl Time {
-    pub const ZERO: Self = Self(Duration::ZERO);
+    pub const ZERO: Self = Self(0);
 
     pub const fn after(since_zero: Duration) -> Self {
-        Self(since_zero)
+        let whole = since_zero.as_secs().saturating_mul(1_000_000_000);
+        Self(whole.saturating_add(since_zero.subsec_nanos() as u64))
     }
 
     pub const fn since_zero(self) -> Duration {
-        self.0
+        Duration::from_nanos(self.0)
     }
 }
 
@@ -58,7 +60,7 @@ impl Add<Duration> for Time {
     type Output = Self;
 
     fn add(self, length: Duration) -> Self {
-        Self(self.0.saturating_add(length))
+        Self(self.0.saturating_add(Self::after(length).0))
     }
 }
 
@@ -73,7 +75,7 @@ impl Sub for Time {
 
     /// The time since `earlier`; zero if that is later.
     fn sub(self, earlier: Self) -> Duration {
-        self.0.saturating_sub(earlier.0)
+        Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 }
 

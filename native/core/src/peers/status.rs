@@ -78,9 +78,13 @@ impl Peer {
         if now - self.heard_at > recent {
             return vec![(Problem::Silent, now)];
         }
+        // Only signed heartbeats say anything about the link.
+        if !self.form.is_signed() {
+            return self.connection_problem(now).into_iter().collect();
+        }
         let of_link = [
             (Problem::NameShared, self.window.shared_at.is_some_and(|at| now - at <= recent)),
-            (Problem::Clock, self.form.is_signed() && self.link.has_wrong_clock()),
+            (Problem::Clock, self.link.has_wrong_clock()),
             (Problem::Lossy, self.link.is_lossy(now, recent)),
         ];
         let of_link = of_link.into_iter().filter_map(|(problem, is)| is.then_some((problem, now)));
