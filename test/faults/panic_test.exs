@@ -33,6 +33,8 @@ defmodule NativeGossip.Faults.PanicTest do
       other = Beam.call(beam, Inside, :strategy, [:other])
       await_counters(beam, :other, &(&1.accepted > 0))
       await_counters(beam, :lan, &(&1.echoed > 0))
+      # Erlang starts its resolver, with two pipes, when the first attempt to connect needs it.
+      {:ok, _} = Beam.call(beam, :inet_gethost_native, :gethostbyname, [~c"localhost"])
       before = %{sockets: 1, loops: 2} = Holdings.of(beam, context.port)
       %{accepted: heard} = Beam.call(beam, Inside, :counters, [:other])
 
