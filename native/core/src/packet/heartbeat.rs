@@ -47,6 +47,12 @@ pub(super) fn read(plaintext: &[u8]) -> Option<(Cow<'_, str>, &[u8])> {
     Some((name?, rest))
 }
 
+/// Whether a heartbeat that was [`read`] has keys besides `node`.
+pub(super) fn has_further_keys(plaintext: &[u8]) -> bool {
+    let map = plaintext.get(PRELUDE.len() + MAP.len()..);
+    map.and_then(term::number::<4>).is_some_and(|(pairs, _)| pairs > 1)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,6 +7,8 @@ use native_gossip_core::{
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
+use crate::simulation::{required, signing};
+
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
@@ -198,4 +200,55 @@ fn random_attacks_keep_no_heartbeat_out_and_make_none_new_that_is_old() {
             assert!(!me.reports_a_shared_name(), "seed {seed}, at {at}");
         }
     }
+}
+
+/// The first block of every sealed heartbeat has the same plaintext, and a further key hides the blocks that a splice
+/// garbles. Only recorded bytes are used, not the secret.
+#[test]
+fn blocks_of_sealed_heartbeats_can_not_be_spliced_into_an_invented_name() {
+    type Block = [u8; 16];
+    let xor = |a: &Block, b: &Block| -> Block { std::array::from_fn(|i| a[i] ^ b[i]) };
+    let mut peer = Engine::new(signing(), StdRng::seed_from_u64(1));
+    peer.set_identity(Time::ZERO, Some(NodeName::parse("peer@10.0.0.2").expect("a name")));
+    // Ciphertext blocks, each with what it decrypts to before chaining.
+    let mut known: Vec<(Block, Block)> = Vec::new();
+    let first = *b"heartbeat::\x83t\0\0\0";
+    let spliced = loop {
+        let due = peer.deadline().expect("it runs");
+        let packet = peer.heartbeat(due.into()).expect("it is due");
+        let (blocks, _) = packet.as_chunks::<16>();
+        known.push((blocks[1], xor(&blocks[0], &first)));
+        if known.len() % 100 != 0 {
+            continue;
+        }
+        let pair = |fits: &dyn Fn(&Block) -> bool| {
+            let mut pairs = known.iter().flat_map(|a| known.iter().map(move |b| (*a, *b)));
+            pairs.find(|(a, b)| fits(&xor(&a.0, &b.1)))
+        };
+        // A map of three pairs whose first key is a big integer, and a trailer of a later version.
+        let start =
+            pair(&|p| p[..2] == [3, 110] && p[2] >= 28 && (20 + usize::from(p[2])) % 16 <= 11);
+        let end = pair(&|p| p[..2] == *b"NG" && p[2] > 1);
+        let (Some((a, b)), Some((c, d))) = (start, end) else { continue };
+        let key_ends = 20 + usize::from(xor(&a.0, &b.1)[2]);
+        let (mut glue, place) = ([0; 16], key_ends % 16);
+        glue[place..place + 5].copy_from_slice(&[b'j', b'j', b'k', 0, (27 - place) as u8]);
+        let mut blocks = vec![xor(&a.1, &first), a.0, b.0];
+        blocks.resize(key_ends / 16, [0; 16]);
+        blocks.extend([xor(&a.1, &glue), a.0]);
+        blocks.extend([xor(&c.1, b"w\x04nodew\x08x@x.test"), c.0, d.0]);
+        blocks.extend([xor(&a.1, &[16; 16]), a.0]);
+        break blocks.concat();
+    };
+    let receive = |config| {
+        let mut me = Engine::new(config, StdRng::seed_from_u64(2));
+        me.set_identity(Time::ZERO, Some(NodeName::parse("me@10.0.0.1").expect("a name")));
+        (
+            me.receive(Now::default(), [10, 9, 9, 9].into(), &spliced),
+            me.next_announcement(time(6000)),
+        )
+    };
+    assert_eq!(receive(required()).1, None);
+    let (received, dialled) = receive(signing());
+    assert_eq!(dialled, None, "{received:?} after {} recorded heartbeats", known.len());
 }
