@@ -82,7 +82,7 @@ fn decode_lines(config: Config) -> Result<(), String> {
             Received::Copy(heartbeat) => writeln!(out, "copy {}", heartbeat.node),
             Received::Refused(cause) => writeln!(out, "reject {}", cause.name()),
             // This engine is not alive, and has no name.
-            Received::Echo => writeln!(out, "echo"),
+            Received::Own => writeln!(out, "echo"),
         };
         if written.is_err() {
             break; // The reader has seen enough.

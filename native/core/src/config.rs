@@ -76,6 +76,10 @@ pub struct NetworkConfig {
     pub multicast_addr: IpAddr,
     pub multicast_ttl: u8,
     pub broadcast_only: bool,
+    /// Whether heartbeats are also broadcast where multicast doesn't seem to work.
+    pub broadcast_fallback: bool,
+    /// Whether an interface that can't be used is a fault even if another one works.
+    pub warn_interfaces: bool,
     /// Datagrams that are read in a second.
     pub receive_limit: u32,
 }

@@ -33,8 +33,8 @@ pub trait Network {
         InterfaceNews::Unknown
     }
 
-    /// Returns whether a packet with this source was sent by this host.
-    fn is_own_address(&mut self, source: SocketAddr) -> bool;
+    /// Returns the address from which the system sends to this target, if it has a route.
+    fn source_for(&mut self, target: SocketAddr) -> Option<IpAddr>;
 
     /// Returns the index of the interface to which the system routes this address, if any.
     ///
@@ -52,35 +52,23 @@ pub trait Network {
     fn leave(&mut self, group: IpAddr, interface: &InterfaceAddress);
 
     /// Sends to the group by this interface.
-    ///
-    /// # Errors
-    /// The system refused.
-    fn send_by(
-        &mut self,
-        interface: &InterfaceAddress,
-        packet: &[u8],
-        target: SocketAddr,
-    ) -> Result<(), SystemError>;
+    fn send_by(&mut self, interface: &InterfaceAddress, packet: &[u8], target: SocketAddr) -> Sent;
 
     /// Sends to an address as the system routes it.
-    ///
-    /// # Errors
-    /// The system refused.
-    fn send_to(&mut self, packet: &[u8], target: SocketAddr) -> Result<(), SystemError>;
+    fn send_to(&mut self, packet: &[u8], target: SocketAddr) -> Sent;
 
-    /// Sends to a seed. Packets to hosts that don't answer wait in a buffer, so a real network needs a second socket.
-    ///
-    /// # Errors
-    /// The system refused.
-    fn send_to_seed(&mut self, packet: &[u8], target: SocketAddr) -> Result<(), SystemError> {
-        self.send_to(packet, target)
-    }
+    /// Like [`send_to`](Self::send_to), but by a second socket with a random port. Packets to hosts that don't answer
+    /// wait in its buffer.
+    fn call(&mut self, packet: &[u8], target: SocketAddr) -> Sent;
 
-    /// Returns the next report of the network that a packet didn't reach its seed.
-    fn seed_error(&mut self) -> Option<(SocketAddr, SystemError)> {
+    /// Returns the next report of the network that a [call](Self::call) didn't reach its target.
+    fn call_error(&mut self) -> Option<(SocketAddr, SystemError)> {
         None
     }
 }
+
+/// Whether the system took a packet.
+pub type Sent = Result<(), SystemError>;
 
 /// Why a group can't be joined.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,6 +104,8 @@ pub struct InterfaceAddress {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScannedAddress {
     pub interface: InterfaceAddress,
+    /// The length of its subnet's prefix, in bits.
+    pub prefix_len: u8,
     /// True if the system doesn't say.
     pub is_up: bool,
     /// True for the tunnels of most VPNs.

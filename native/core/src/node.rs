@@ -1,11 +1,8 @@
-//! A whole node: the protocol, its socket, its group and its seeds, without any I/O.
+//! A whole node: the protocol with its socket, its group and its paths, without any I/O.
 
 mod status;
 
-use std::{
-    net::{IpAddr, SocketAddr},
-    time::Duration,
-};
+use std::{net::SocketAddr, time::Duration};
 
 use rand_core::CryptoRng;
 
@@ -17,13 +14,10 @@ use crate::{
     budget::ReceiveLimit,
     event::{Component, Fault, SocketStep, SystemError},
     group::Group,
-    packet::{MAX_ECHOES, addresses},
-    seeds::Seeds,
+    packet::Heartbeat,
+    paths::{Origin, Paths, Standing},
     status::Readiness,
 };
-
-/// At least this long must no peer be heard before the group is rejoined: networks have hiccups.
-const SHORTEST_SILENCE: Duration = Duration::from_secs(10);
 
 /// Pauses before a socket that failed is opened again. The longest is short, since people try things and look.
 const REOPEN: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(4));
@@ -44,14 +38,11 @@ pub struct Node<R> {
     group: Group,
     /// Whether the user chose only the loopback.
     is_on_loopback: bool,
-    seeds: Seeds,
-    /// Hosts that have us as a seed, and need our next heartbeat to prove that theirs are new.
-    unproven_callers: Vec<IpAddr>,
+    paths: Paths,
     limit: ReceiveLimit,
     alerts: Alerts,
-    send_failures: u64,
     /// When one of our own heartbeats last returned.
-    echoed_at: Option<Time>,
+    returned_at: Option<Time>,
 }
 
 impl<R: CryptoRng> Node<R> {
@@ -59,27 +50,22 @@ impl<R: CryptoRng> Node<R> {
     /// `rng` must be unpredictable to strangers.
     pub fn new(config: Config, network: &NetworkConfig, hears_groups: bool, rng: R) -> Self {
         Self {
-            engine: Engine::new(config, rng),
+            alerts: Alerts::new(config.max_peers),
+            engine: Engine::new(config, rng).in_group(network.multicast_addr),
             address: network.bind_address(),
             target: network.target(),
             is_open: false,
             reopen: REOPEN,
             group: Group::new(network, hears_groups),
             is_on_loopback: network.multicast_if.is_loopback() && !network.broadcast_only,
-            seeds: Seeds::default(),
-            unproven_callers: Vec::new(),
+            paths: Paths::new(network),
             limit: ReceiveLimit::new(network.receive_limit),
-            alerts: Alerts::default(),
-            send_failures: 0,
-            echoed_at: None,
+            returned_at: None,
         }
     }
 
     /// Sets the name of this node; `None` while it has none.
     pub fn set_identity(&mut self, now: Now, identity: Option<NodeName>) {
-        if identity.is_none() {
-            self.seeds.stop();
-        }
         self.group.set_named(now.time, identity.as_ref().and_then(NodeName::address));
         self.engine.set_identity(now.time, identity);
     }
@@ -96,24 +82,20 @@ impl<R: CryptoRng> Node<R> {
 
     /// Replaces the addresses that heartbeats are sent to besides the group.
     pub fn set_seeds(&mut self, now: Now, seeds: Vec<SocketAddr>) {
-        if self.seeds.replace(&seeds, &mut self.alerts) {
+        if self.paths.seeds.replace(&seeds, &mut self.alerts) {
             self.engine.burst(now.time);
         }
     }
 
     /// Stops for good: announces it in a last burst, then sends nothing and connects to no node.
     pub fn drain(&mut self, now: Now) {
-        self.seeds.stop();
+        self.paths.cancel();
         self.engine.drain(now.time);
     }
 
     /// Takes note of a connection that began, failed or ended.
     pub fn report(&mut self, now: Now, node: &NodeName, report: Report) {
-        let was_up = self.engine.peers.is_up(node);
         self.engine.report(now.time, node, report);
-        if !was_up && self.engine.peers.is_up(node) && self.engine.peers.is_outside_group(node) {
-            self.engine.greet(now.time);
-        }
         self.log_events(now.time);
     }
 
@@ -129,12 +111,10 @@ impl<R: CryptoRng> Node<R> {
         if !self.is_open {
             return;
         }
-        if self.group.reconcile(now.time, network, &mut self.alerts) {
-            self.engine.addresses = addresses::write(self.group.sources());
-        }
-        self.burst_if_wanted(now.time);
+        self.group.reconcile(now.time, network, &mut self.alerts);
+        self.follow_group(now.time);
         self.send(now, network);
-        self.burst_if_wanted(now.time);
+        self.follow_group(now.time);
     }
 
     /// Whether there is a socket to receive from.
@@ -168,43 +148,27 @@ impl<R: CryptoRng> Node<R> {
         if meta.destination.is_some_and(|to| to.is_multicast() && to != self.target.ip()) {
             return None;
         }
-        let (source, scan) = (meta.source.ip(), &self.group.scan);
-        let is_local = || source.is_loopback() || scan.has_address(source);
-        if self.is_on_loopback && self.seeds.is_empty() && !is_local() {
+        let source = meta.source.ip();
+        let is_local = source.is_loopback() || self.group.scan().has_address(source);
+        if self.is_on_loopback && !is_local && !self.paths.seeds.any(|_| true) {
             return None;
         }
-        let is_own_host =
-            || is_local() || self.seeds.has_sent(datagram) || network.is_own_address(meta.source);
-        let received = self.engine.receive_from(now, source, datagram, is_own_host);
+        let is_own_host = || {
+            is_local
+                || self.paths.seeds.has_sent(datagram)
+                || network.source_for(meta.source) == Some(source)
+        };
+        let mut origin = self.paths.origin(meta, &self.group);
+        let received = self.engine.receive_from(now, &mut origin, datagram, is_own_host);
         self.log_events(now.time);
-        let interface = || self.group.scan.interface_name(meta.interface);
-        let is_to_seed = self.is_to_seed(meta);
         match &received {
-            Received::Peer(heartbeat) | Received::Copy(heartbeat) => {
-                let node = &heartbeat.node;
-                self.engine.peers.note_path(now.time, node, meta, is_to_seed);
-                self.alerts.debug(|| Event::HeartbeatReceived {
-                    node: node.clone(),
-                    source: meta.source,
-                    interface: interface(),
-                    loss: self.engine.peers.loss(node),
-                });
-                self.group.heard(now.time, node, |node| self.engine.peers.is_expected(node), meta);
+            Received::Peer(heartbeat) => self.heard(now.time, heartbeat, &origin, true),
+            // Anyone can send a copy, so it chooses no address to answer.
+            Received::Copy(heartbeat) => {
+                self.heard(now.time, heartbeat, &origin, origin.is_fallback)
             }
-            Received::Echo => {
-                self.echoed_at = Some(now.time);
-                self.group.echoed(now.time, meta, &mut self.alerts);
-            }
-            Received::Refused(cause) => {
-                let is_alone = self.engine.peers.alive() == 0;
-                self.alerts.refused(now.time, *cause, meta, is_alone, interface);
-                if *cause == Refusal::Stale
-                    && is_to_seed
-                    && self.unproven_callers.len() < MAX_ECHOES
-                {
-                    self.unproven_callers.push(source);
-                }
-            }
+            Received::Own => self.returned(now.time, &origin),
+            Received::Refused(cause) => self.refused(now.time, *cause, &origin),
         }
         Some(received)
     }
@@ -221,17 +185,17 @@ impl<R: CryptoRng> Node<R> {
             return;
         }
         self.limit.note_empty_queue();
-        let silence = (self.engine.pace.longest_gap() * 5 / 2).max(SHORTEST_SILENCE);
-        let is_expected = |node: &NodeName| self.engine.peers.is_expected(node);
-        self.group.heal(now.time, network, &mut self.alerts, silence, is_expected);
-        self.burst_if_wanted(now.time);
+        let overdue = self.engine.pace().silence().overdue;
+        let is_expected = |node: &NodeName| self.engine.peers().is_expected(node);
+        self.group.heal(now.time, network, &mut self.alerts, overdue, is_expected);
+        self.follow_group(now.time);
     }
 
     /// When there is something to do, if nothing happens before.
     pub fn deadline(&self) -> Option<Time> {
         let announcement = self.engine.announcement_deadline();
         let deadlines = if self.is_open {
-            let heartbeat = self.seeds.deadline().or(self.engine.deadline());
+            let heartbeat = self.paths.deadline().or(self.engine.deadline());
             [heartbeat, announcement, Some(self.group.deadline()), self.limit.deadline()]
         } else {
             [Some(self.reopen.next()), announcement, None, None]
@@ -249,24 +213,51 @@ impl<R: CryptoRng> Node<R> {
     }
 
     pub fn counters(&self) -> Counters {
-        self.engine.counters
+        self.engine.counters()
     }
 
     /// Counts the peers that sign, by their secrets.
     pub fn readiness(&self, now: Now) -> Readiness {
-        self.engine.peers.readiness(now.time, self.engine.keyring.len())
+        self.engine.readiness(now.time)
     }
 
-    /// Anyone can forge the heartbeats that cause these events, except for connections and what follows from them.
-    fn log_events(&mut self, now: Time) {
-        for event in self.engine.take_events() {
-            match event {
-                Event::PeerConnected(_) | Event::PeerDisconnected { .. } | Event::ProbeDue(_) => {
-                    self.alerts.push(event)
-                }
-                _ => self.alerts.push_forgeable(now, event),
-            }
+    fn heard(&mut self, now: Time, heartbeat: &Heartbeat, origin: &Origin, may_call: bool) {
+        let (node, peers) = (&heartbeat.node, self.engine.peers());
+        self.alerts.debug(|| Event::HeartbeatReceived {
+            node: node.clone(),
+            source: origin.meta.source,
+            interface: self.group.scan().interface_name(origin.meta.interface),
+            loss: peers.loss(node),
+        });
+        let standing = peers.standing(now, heartbeat, self.engine.pace().silence());
+        self.group.heard(now, origin, node, standing.is_connected);
+        if may_call || origin.is_in_group() {
+            self.paths.heard(now, origin, Some(node), standing, &self.group);
         }
+    }
+
+    fn returned(&mut self, now: Time, origin: &Origin) {
+        self.returned_at = Some(now);
+        if origin.is_in_group() || self.group.is_broadcast() {
+            self.group.returned(now, &origin.meta);
+        }
+    }
+
+    fn refused(&mut self, now: Time, cause: Refusal, origin: &Origin) {
+        match cause {
+            // A node of our own cluster uses the fallback, and we don't.
+            Refusal::Cluster if origin.is_fallback => return,
+            // It needs our next heartbeat to prove that its own are new.
+            Refusal::Stale => self.paths.heard(now, origin, None, Standing::default(), &self.group),
+            _ => {}
+        }
+        let is_alone = self.engine.peers().alive() == 0;
+        let interface = || self.group.scan().interface_name(origin.meta.interface);
+        self.alerts.refused(now, cause, &origin.meta, is_alone, interface);
+    }
+
+    fn log_events(&mut self, now: Time) {
+        self.engine.take_events().into_iter().for_each(|event| self.alerts.push(now, event));
     }
 
     fn open(&mut self, now: Time, network: &mut impl Network) {
@@ -291,36 +282,28 @@ impl<R: CryptoRng> Node<R> {
         self.alerts.raise(now, Fault::Socket { step, address: self.address, error });
     }
 
-    fn burst_if_wanted(&mut self, now: Time) {
-        if std::mem::take(&mut self.group.wants_burst) {
+    /// Acts on what has happened to the group.
+    fn follow_group(&mut self, now: Time) {
+        self.alerts.set_group_faults(now, self.group.faults(self.paths.depends_on_fallback()));
+        if self.group.wants_burst() {
             self.engine.burst(now);
         }
     }
 
-    /// Whether a packet was sent to us as a seed. If the system doesn't say, the random port of such packets does.
-    fn is_to_seed(&self, meta: &RecvMeta) -> bool {
-        let by_port = meta.source.port() != self.target.port();
-        meta.destination.map_or(by_port, |to| to != self.target.ip())
-    }
-
     fn send(&mut self, now: Now, network: &mut impl Network) {
-        // A heartbeat waits until all seeds have the last one.
-        if self.seeds.deadline().is_none()
-            && let Some(mut packet) = self.engine.heartbeat(now)
-        {
+        // A heartbeat waits until all paths have the last one.
+        if self.paths.deadline().is_none() && self.engine.beat(now) {
             self.log_events(now.time);
-            self.send_failures += self.group.send(now.time, network, &mut self.alerts, &packet);
             self.alerts.debug(|| Event::HeartbeatSent);
-            self.engine.mark(&mut packet);
-            self.seeds.enqueue(now.time, network, &mut self.alerts, packet);
-            let callers = self.engine.peers.callers(now.time, self.engine.pace.recent());
-            let callers = callers.chain(self.unproven_callers.drain(..));
-            // On this host, our port leads back to us.
-            let remote =
-                callers.filter(|host| !host.is_loopback() && !self.group.scan.has_address(*host));
-            self.seeds.add_callers(remote, self.target.port());
+            let silence = self.engine.pace().silence();
+            self.paths.list(now.time, &self.group, silence, network, &mut self.alerts);
         }
-        self.send_failures += self.seeds.send(now.time, network);
+        while let Some(path) = self.paths.next(now.time) {
+            let envelope = self.paths.envelope(&path, &self.group, network);
+            if let Some(packet) = self.engine.write(&envelope) {
+                self.paths.send(now.time, &path, &packet, &mut self.group, network);
+            }
+        }
     }
 }
 

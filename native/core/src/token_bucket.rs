@@ -16,9 +16,9 @@ pub(crate) struct TokenBucket {
 
 impl TokenBucket {
     /// A full bucket, for at least one token.
-    pub(crate) fn new(capacity: usize, interval: Duration) -> Self {
-        let others = u32::try_from(capacity.saturating_sub(1)).unwrap_or(u32::MAX);
-        Self { interval, from_one: interval.saturating_mul(others), full_at: Time::ZERO }
+    pub(crate) const fn new(capacity: u32, interval: Duration) -> Self {
+        let from_one = interval.saturating_mul(capacity.saturating_sub(1));
+        Self { interval, from_one, full_at: Time::ZERO }
     }
 
     /// When the next token is available.

@@ -71,7 +71,7 @@ fn shown(received: &Received) -> String {
         Received::Peer(heartbeat) => format!("node {}", heartbeat.node),
         Received::Copy(heartbeat) => format!("copy {}", heartbeat.node),
         Received::Refused(cause) => format!("reject {}", cause.name()),
-        Received::Echo => "echo".into(),
+        Received::Own => "echo".into(),
     }
 }
 

@@ -1,10 +1,9 @@
 //! The loop: it receives, lets the node act, and sleeps until the next packet or deadline.
 
-use std::{io, sync::LazyLock, thread, time::Duration};
+use std::{io, net::IpAddr, sync::LazyLock, thread, time::Duration};
 
 use native_gossip_core::{
     Config, Event, NetworkConfig, Node, NodeName, Now, Time,
-    packet::addresses::Dialable,
     status::{PeerStatus, Status},
 };
 use rand::rngs::StdRng;
@@ -32,6 +31,15 @@ const READINESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Identifies this process, so that its nodes recognise each other's heartbeats.
 static BEAM: LazyLock<u32> = LazyLock::new(rand::random);
+
+/// What is left in the socket after a turn.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Backlog {
+    None,
+    More,
+    /// The receive limit is reached.
+    Paused,
+}
 
 /// A node with its socket, clock and randomness.
 pub struct Driver {
@@ -87,46 +95,24 @@ impl Driver {
         mut announce: impl FnMut(&NodeName),
     ) -> io::Result<Vec<Event>> {
         let began = self.clock.time();
-        let mut ends = began + slice;
-        let mut headers = Headers::new();
+        let (mut ends, mut headers) = (began + slice, Headers::new());
         self.node.set_identity(self.clock.now(), identity);
         self.node.set_debug(debug);
         while !self.handle.is_stopped() {
             let now = self.clock.now();
-            for command in self.commands.try_iter() {
-                match command {
-                    Command::Report(node, report) => self.node.report(now, &node, report),
-                    Command::Seeds(seeds) => self.node.set_seeds(now, seeds),
-                    Command::Drain => self.node.drain(now),
-                    Command::EndSlice => ends = now.time,
-                }
+            if self.obey(now) {
+                ends = now.time;
             }
-            self.node.advance(now, &mut self.network);
-            let is_paused = self.node.is_open() && !self.node.begin_receive(now);
-            let has_more = !is_paused && self.receive(now, &mut headers);
-            while let Some(node) = self.node.next_announcement(now) {
-                announce(&node);
-            }
-            if !has_more {
-                self.node.check_liveness(now, &mut self.network);
-            }
-            self.handle.publish_counters(self.node.counters());
-
+            let backlog = self.turn(now, &mut headers, |node| announce(&node));
             if self.node.has_events() {
                 ends = ends.min(began + EVENT_DELAY);
             }
             if self.clock.time() >= ends {
                 break;
             }
-            let deadline = self.node.deadline().unwrap_or(ends).min(ends);
-            // While there are more packets, this only looks for interface changes.
-            self.sleep(if has_more { Time::ZERO } else { deadline }, is_paused)?;
+            self.sleep(backlog, self.node.deadline().unwrap_or(ends).min(ends))?;
         }
-        let now = self.clock.now();
-        if self.node.has_events() || now.time >= self.readiness_due {
-            self.handle.publish_readiness(self.node.readiness(now));
-            self.readiness_due = now.time + READINESS_INTERVAL;
-        }
+        self.publish_readiness();
         Ok(self.node.take_events())
     }
 
@@ -138,33 +124,73 @@ impl Driver {
         self.node.peers(self.clock.now())
     }
 
-    pub fn dialable(&self, name: &str) -> Option<Dialable> {
-        self.node.dialable(name)
+    pub fn dialable(&self, name: &str) -> Option<Vec<IpAddr>> {
+        self.node.dialable(self.clock.now(), name)
     }
 
-    /// Receives a batch of packets. Returns whether there may be more.
-    fn receive(&mut self, now: Now, headers: &mut Headers) -> bool {
+    /// Carries out the commands of other threads. Returns whether one of them ends the slice.
+    fn obey(&mut self, now: Now) -> bool {
+        let mut ends_slice = false;
+        for command in self.commands.try_iter() {
+            match command {
+                Command::Report(node, report) => self.node.report(now, &node, report),
+                Command::Seeds(seeds) => self.node.set_seeds(now, seeds),
+                Command::Drain => self.node.drain(now),
+                Command::EndSlice => ends_slice = true,
+            }
+        }
+        ends_slice
+    }
+
+    /// Lets the node do what is due, read a batch of packets, and announce peers.
+    fn turn(&mut self, now: Now, headers: &mut Headers, announce: impl FnMut(NodeName)) -> Backlog {
+        self.node.advance(now, &mut self.network);
+        let backlog = self.receive(now, headers);
+        std::iter::from_fn(|| self.node.next_announcement(now)).for_each(announce);
+        if backlog != Backlog::More {
+            self.node.check_liveness(now, &mut self.network);
+        }
+        self.handle.publish_counters(self.node.counters());
+        backlog
+    }
+
+    fn receive(&mut self, now: Now, headers: &mut Headers) -> Backlog {
+        if self.node.is_open() && !self.node.begin_receive(now) {
+            return Backlog::Paused;
+        }
         match self.network.receive(&mut self.receiver, headers, self.node.receive_budget()) {
             Ok(has_more) => {
                 for (meta, datagram) in self.receiver.datagrams() {
                     self.node.receive(now, &mut self.network, meta, datagram);
                 }
-                has_more
+                if has_more { Backlog::More } else { Backlog::None }
             }
             Err(error) => {
                 self.node.receive_failed(now, &mut self.network, error);
-                false
+                Backlog::None
             }
         }
     }
 
-    /// Sleeps until then, or until something happens. While receiving is paused, packets may not end the sleep early, and
-    /// a pause is so short that commands can wait for its end, too.
-    fn sleep(&mut self, until: Time, is_paused: bool) -> io::Result<()> {
-        let earliest =
-            if is_paused { until } else { until.min(self.clock.time() + COALESCING_TIME) };
-        self.network.wait(self.clock.until(until))?;
-        thread::sleep(self.clock.until(earliest));
+    /// Sleeps until the deadline, or until something happens.
+    fn sleep(&mut self, backlog: Backlog, deadline: Time) -> io::Result<()> {
+        let (at_least, at_most) = match backlog {
+            Backlog::None => (deadline.min(self.clock.time() + COALESCING_TIME), deadline),
+            // This only looks for interface changes.
+            Backlog::More => (Time::ZERO, Time::ZERO),
+            // Packets may not end a pause, which is so short that commands can wait for its end, too.
+            Backlog::Paused => (deadline, deadline),
+        };
+        self.network.wait(self.clock.until(at_most))?;
+        thread::sleep(self.clock.until(at_least));
         Ok(())
+    }
+
+    fn publish_readiness(&mut self) {
+        let now = self.clock.now();
+        if self.node.has_events() || now.time >= self.readiness_due {
+            self.handle.publish_readiness(self.node.readiness(now));
+            self.readiness_due = now.time + READINESS_INTERVAL;
+        }
     }
 }

@@ -5,17 +5,19 @@ use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
 };
 
-use if_addrs::IfOperStatus;
+use if_addrs::{IfAddr, IfOperStatus, Ifv4Addr, Ifv6Addr};
 use native_gossip_core::{InterfaceAddress, ScannedAddress};
 
 /// All addresses of all interfaces.
 pub(crate) fn list() -> io::Result<Vec<ScannedAddress>> {
     let found = if_addrs::get_if_addrs()?.into_iter().filter_map(|found| {
         let is_point_to_point = is_tunnel(found.is_p2p, found.mac_addr.is_some(), cfg!(windows));
+        let (IfAddr::V4(Ifv4Addr { prefixlen, .. }) | IfAddr::V6(Ifv6Addr { prefixlen, .. })) =
+            found.addr;
         let interface =
             InterfaceAddress { index: found.index?, address: found.addr.ip(), name: found.name };
         let is_up = is_up(&found.oper_status, cfg!(windows));
-        Some(ScannedAddress { interface, is_up, is_point_to_point })
+        Some(ScannedAddress { interface, prefix_len: prefixlen, is_up, is_point_to_point })
     });
     Ok(found.collect())
 }

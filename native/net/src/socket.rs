@@ -32,16 +32,16 @@ pub(crate) fn open(config: &NetworkConfig) -> Result<UdpSocket, (SocketStep, io:
     Ok(UdpSocket::from_std(socket.into()))
 }
 
-/// Opens the socket that sends to seeds. The system chooses its port: with that of the other socket, it could take packets
+/// Opens the socket that calls seeds and subnets. The system chooses its port: with that of the other socket, it could take packets
 /// away from it.
-pub(crate) fn open_for_seeds(config: &NetworkConfig) -> io::Result<std::net::UdpSocket> {
+pub(crate) fn open_for_calls(config: &NetworkConfig) -> io::Result<std::net::UdpSocket> {
     let address = SocketAddr::new(config.if_addr, 0);
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
     socket.set_nonblocking(true)?;
     // A seed may be a broadcast address.
     let _ = socket.set_broadcast(true);
     let _ = socket.set_send_buffer_size(SEND_BUFFER);
-    sys::prepare_for_seeds(&socket, config.multicast_addr);
+    sys::prepare_for_calls(&socket, config.multicast_addr);
     // The other socket may be bound to a group, which is no address to send from.
     if !config.if_addr.is_multicast() {
         socket.bind(&address.into())?;
@@ -64,6 +64,7 @@ fn share_port(socket: &Socket) -> Result<(), (SocketStep, io::Error)> {
 fn set_extras(socket: &Socket, config: &NetworkConfig) {
     let ttl = config.multicast_ttl.into();
     let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER);
+    let _ = socket.set_send_buffer_size(SEND_BUFFER);
     sys::prepare(socket, config.multicast_addr);
     // Without joining, the stock strategy still hears groups that the host is in, such as 224.0.0.1.
     #[cfg(target_os = "linux")]

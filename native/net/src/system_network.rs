@@ -8,7 +8,7 @@ use std::{
 
 use mio::net::UdpSocket;
 use native_gossip_core::{
-    InterfaceAddress, InterfaceNews, JoinError, Network, NetworkConfig, ScannedAddress,
+    InterfaceAddress, InterfaceNews, JoinError, Network, NetworkConfig, ScannedAddress, Sent,
     event::{SocketStep, SystemError},
 };
 
@@ -23,8 +23,8 @@ pub(crate) struct SystemNetwork {
     config: NetworkConfig,
     poller: Poller,
     socket: Option<UdpSocket>,
-    /// Opened for the first heartbeat to a seed.
-    seed_socket: Option<std::net::UdpSocket>,
+    /// Opened for the first call.
+    call_socket: Option<std::net::UdpSocket>,
     /// Closed by the first change that it reports, and opened again by the next scan. So however many changes there are
     /// until then, they end one sleep.
     interface_monitor: Option<InterfaceMonitor>,
@@ -37,7 +37,7 @@ impl SystemNetwork {
             config,
             poller,
             socket: None,
-            seed_socket: None,
+            call_socket: None,
             interface_monitor: None,
             have_interfaces_changed: false,
         }
@@ -91,7 +91,7 @@ impl Network for SystemNetwork {
 
     fn close(&mut self) {
         self.socket = None;
-        self.seed_socket = None;
+        self.call_socket = None;
     }
 
     fn interface_news(&mut self) -> InterfaceNews {
@@ -115,9 +115,8 @@ impl Network for SystemNetwork {
         sys::interface_index(name)
     }
 
-    /// Binding it would prove nothing: with `ip_nonlocal_bind`, Linux allows any address.
-    fn is_own_address(&mut self, source: SocketAddr) -> bool {
-        interfaces::source_for(source).is_ok_and(|ours| ours == Some(source.ip()))
+    fn source_for(&mut self, target: SocketAddr) -> Option<IpAddr> {
+        interfaces::source_for(target).ok()?
     }
 
     fn route(&mut self, target: SocketAddrV4) -> Result<Option<u32>, SystemError> {
@@ -140,33 +139,28 @@ impl Network for SystemNetwork {
         let _ = self.socket().and_then(|socket| sys::leave(socket, group, interface));
     }
 
-    fn send_by(
-        &mut self,
-        interface: &InterfaceAddress,
-        packet: &[u8],
-        target: SocketAddr,
-    ) -> Result<(), SystemError> {
+    fn send_by(&mut self, interface: &InterfaceAddress, packet: &[u8], target: SocketAddr) -> Sent {
         let sent = self.socket().and_then(|socket| sys::send_by(socket, interface, packet, target));
         sent.map_err(system_error)
     }
 
-    fn send_to(&mut self, packet: &[u8], target: SocketAddr) -> Result<(), SystemError> {
+    fn send_to(&mut self, packet: &[u8], target: SocketAddr) -> Sent {
         let sent = self.socket().and_then(|socket| socket.send_to(packet, target));
         sent.map(drop).map_err(system_error)
     }
 
-    fn send_to_seed(&mut self, packet: &[u8], target: SocketAddr) -> Result<(), SystemError> {
-        let socket = match &mut self.seed_socket {
+    fn call(&mut self, packet: &[u8], target: SocketAddr) -> Sent {
+        let socket = match &mut self.call_socket {
             Some(socket) => socket,
-            none => none.insert(socket::open_for_seeds(&self.config).map_err(system_error)?),
+            none => none.insert(socket::open_for_calls(&self.config).map_err(system_error)?),
         };
         // An ICMP error about a packet to any seed makes the next call fail, once.
         let sent = socket.send_to(packet, target).or_else(|_| socket.send_to(packet, target));
         sent.map(drop).map_err(system_error)
     }
 
-    fn seed_error(&mut self) -> Option<(SocketAddr, SystemError)> {
-        let (address, error) = sys::next_error(self.seed_socket.as_ref()?)?;
+    fn call_error(&mut self) -> Option<(SocketAddr, SystemError)> {
+        let (address, error) = sys::next_error(self.call_socket.as_ref()?)?;
         Some((address, system_error(error)))
     }
 }

@@ -98,7 +98,7 @@ pub(crate) fn fault_map<'a>(env: Env<'a>, fault: &Fault) -> Term<'a> {
             code: error.code,
             text: error.text,
         }),
-        Fault::NoEcho { group, interface } => {
+        Fault::Deaf { group, interface } => {
             map!(env, { fault: name, group: Ip(*group), interface: interface_map(interface) })
         }
         Fault::SendBy { target, interface, error } => map!(env, {

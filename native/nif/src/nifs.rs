@@ -112,7 +112,7 @@ fn peers(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> NifResult<Vec<Te
 #[rustler::nif]
 fn dialable(gossip_loop: ResourceArc<GossipLoop>, name: &str) -> Option<Vec<Ip>> {
     let dialable = gossip_loop.with_driver(|driver| driver.dialable(name))??;
-    Some(dialable.into_iter().flatten().map(Ip).collect())
+    Some(dialable.into_iter().map(Ip).collect())
 }
 
 #[rustler::nif]

@@ -22,6 +22,8 @@ pub(crate) struct Options<'a> {
     multicast_addr: Ip,
     multicast_ttl: u8,
     broadcast_only: bool,
+    broadcast_fallback: bool,
+    warn_interfaces: bool,
     secret: Vec<Binary<'a>>,
     seal: bool,
     authentication: Atom,
@@ -82,6 +84,8 @@ impl Options<'_> {
             multicast_addr: self.multicast_addr.0,
             multicast_ttl: self.multicast_ttl,
             broadcast_only: self.broadcast_only,
+            broadcast_fallback: self.broadcast_fallback,
+            warn_interfaces: self.warn_interfaces,
             receive_limit: self.receive_limit,
         }
     }

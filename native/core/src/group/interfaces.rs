@@ -80,11 +80,9 @@ pub(super) fn choose_blindly(
     wanted: &InterfaceSelection,
     group: IpAddr,
     network: &mut impl Network,
-) -> Chosen {
+) -> Vec<InterfaceAddress> {
     let any = any_interface(group);
-    let InterfaceSelection::Listed(selectors) = wanted else {
-        return Chosen { interfaces: vec![any], missing: Vec::new() };
-    };
+    let InterfaceSelection::Listed(selectors) = wanted else { return vec![any] };
     let interface = |selector: &InterfaceSelector| match selector {
         // IPv6 only knows interfaces by their index.
         InterfaceSelector::Address(address) => (address.is_ipv4() || address.is_unspecified())
@@ -94,7 +92,7 @@ pub(super) fn choose_blindly(
             Some(InterfaceAddress { name: name.clone(), index, address: any.address })
         }
     };
-    Chosen { interfaces: selectors.iter().filter_map(interface).collect(), missing: Vec::new() }
+    selectors.iter().filter_map(interface).collect()
 }
 
 /// Stands for the interface that the system chooses.
@@ -138,7 +136,7 @@ impl Host<'_> {
         let up = self.found.iter().filter(|f| f.is_up).map(|f| &f.interface);
         let (loopback, mut interfaces): (Vec<_>, Vec<_>) =
             one_address_each(up).into_iter().partition(|i| self.is_loopback(i.index));
-        interfaces.sort_by_key(|interface| Some(interface.index) != self.routed);
+        interfaces.sort_by_key(|i| (Some(i.index) != self.routed, !self.is_named(i.index)));
         let group = self.group;
         if !interfaces.is_empty() {
             Chosen { interfaces, missing: Vec::new() }

@@ -3,51 +3,55 @@
 //! The system returns each heartbeat that we send to the group, as long as it counts us among the members. A switch may
 //! forget us all the same. Then the other nodes fall silent, while our own heartbeats still return.
 
-use std::{net::IpAddr, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use crate::{
     InterfaceAddress, JoinError, Network, NodeName, Time,
     alerts::Alerts,
     backoff::Backoff,
-    event::{Component, Event, Fault},
+    event::{Component, Event, Fault, SystemError},
     status::MembershipStatus,
 };
 
 /// Heartbeats in a row that don't return from a membership that is lost.
-pub(super) const MISSING_ECHOES: u32 = 3;
+pub(super) const UNRETURNED: u32 = 3;
 
 /// Pauses between attempts to heal a membership, until something is heard again.
 const REJOIN: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(120));
 
-/// Peers that are remembered for each interface: they hardly ever leave together.
-const WITNESSES: usize = 3;
-
 pub(super) struct Membership {
     pub(super) interface: InterfaceAddress,
+    group: IpAddr,
     joined_at: Option<Time>,
+    join_error: Option<JoinError>,
+    pub(super) send_error: Option<SystemError>,
     /// Our heartbeats since the last one that returned.
-    pub(super) missing_echoes: u32,
-    /// Whether our heartbeats return, as far as the log knows.
-    has_echo: bool,
-    echoed_at: Option<Time>,
+    pub(super) unreturned: u32,
+    is_deaf: bool,
+    returned_at: Option<Time>,
     /// When a node of another host was heard.
-    heard_at: Option<Time>,
-    /// Some of the peers that were heard here, preferably connected ones. While one is connected, some node should be
-    /// heard.
-    witnesses: Vec<NodeName>,
+    pub(super) heard_at: Option<Time>,
+    /// A peer that was heard here, preferably a connected one. While it is connected, some node should be heard.
+    witness: Option<NodeName>,
     rejoin: Backoff,
 }
 
 impl Membership {
-    pub(super) fn new(interface: InterfaceAddress) -> Self {
+    pub(super) fn new(group: IpAddr, interface: InterfaceAddress) -> Self {
         Self {
             interface,
+            group,
             joined_at: None,
-            missing_echoes: 0,
-            has_echo: false,
-            echoed_at: None,
+            join_error: None,
+            send_error: None,
+            unreturned: 0,
+            is_deaf: false,
+            returned_at: None,
             heard_at: None,
-            witnesses: Vec::with_capacity(WITNESSES),
+            witness: None,
             rejoin: REJOIN,
         }
     }
@@ -56,70 +60,49 @@ impl Membership {
         self.joined_at.is_some()
     }
 
-    pub(super) fn join(
-        &mut self,
-        now: Time,
-        network: &mut impl Network,
-        alerts: &mut Alerts,
-        group: IpAddr,
-    ) -> Result<(), JoinError> {
-        network.join(group, &self.interface)?;
-        self.joined_at = Some(now);
-        self.log(now, alerts, group, Event::GroupJoined);
-        Ok(())
+    pub(super) fn works(&self) -> bool {
+        self.is_joined() && self.send_error.is_none() && !self.is_deaf
     }
 
-    pub(super) fn leave(
-        &mut self,
-        now: Time,
-        network: &mut impl Network,
-        alerts: &mut Alerts,
-        group: IpAddr,
-    ) {
-        if self.joined_at.take().is_some() {
-            network.leave(group, &self.interface);
-            self.log(now, alerts, group, Event::GroupLeft);
+    /// Why it isn't joined, if the system allows no more memberships.
+    pub(super) fn limit_error(&self) -> Option<&SystemError> {
+        if let Some(JoinError::Limit(error)) = &self.join_error { Some(error) } else { None }
+    }
+
+    pub(super) fn join(&mut self, now: Time, network: &mut impl Network, alerts: &mut Alerts) {
+        self.join_error = network.join(self.group, &self.interface).err();
+        self.set_joined(now, self.join_error.is_none(), alerts);
+    }
+
+    pub(super) fn leave(&mut self, now: Time, network: &mut impl Network, alerts: &mut Alerts) {
+        if self.is_joined() {
+            network.leave(self.group, &self.interface);
+            self.set_joined(now, false, alerts);
         }
     }
 
-    fn log(
-        &self,
-        now: Time,
-        alerts: &mut Alerts,
-        group: IpAddr,
-        event: fn(IpAddr, InterfaceAddress) -> Event,
-    ) {
-        let component = Component::Membership(self.interface.name.clone());
-        alerts.set(now, component, event(group, self.interface.clone()));
+    fn set_joined(&mut self, now: Time, is_joined: bool, alerts: &mut Alerts) {
+        if is_joined != self.is_joined() {
+            let event = if is_joined { Event::GroupJoined } else { Event::GroupLeft };
+            let component = Component::Membership(self.interface.name.clone());
+            alerts.set(now, component, event(self.group, self.interface.clone()));
+        }
+        self.joined_at = is_joined.then_some(now);
     }
 
     /// Our own heartbeat returned.
-    pub(super) fn echoed(&mut self, now: Time, alerts: &mut Alerts) {
-        (self.missing_echoes, self.echoed_at) = (0, Some(now));
-        if !std::mem::replace(&mut self.has_echo, true) {
+    pub(super) fn returned(&mut self, now: Time) {
+        if self.is_deaf {
             self.rejoin = REJOIN;
-            alerts.clear(now, &Component::Echo(self.interface.name.clone()));
         }
+        (self.unreturned, self.is_deaf, self.returned_at) = (0, false, Some(now));
     }
 
     /// A node of another host was heard.
-    pub(super) fn heard(
-        &mut self,
-        now: Time,
-        node: &NodeName,
-        is_connected: impl Fn(&NodeName) -> bool,
-    ) {
+    pub(super) fn heard(&mut self, now: Time, node: &NodeName, is_connected: bool) {
         (self.heard_at, self.rejoin) = (Some(now), REJOIN);
-        if self.witnesses.contains(node) {
-            return;
-        }
-        if self.witnesses.len() < WITNESSES {
-            return self.witnesses.push(node.clone());
-        }
-        // One that isn't connected makes room. To look at one each time is cheap.
-        self.witnesses.rotate_left(1);
-        if let Some(last) = self.witnesses.last_mut().filter(|witness| !is_connected(witness)) {
-            *last = node.clone();
+        if is_connected || self.witness.is_none() {
+            self.witness = Some(node.clone());
         }
     }
 
@@ -131,51 +114,49 @@ impl Membership {
         now: Time,
         network: &mut impl Network,
         alerts: &mut Alerts,
-        group: IpAddr,
         silent_since: Option<Time>,
         is_connected: impl Fn(&NodeName) -> bool,
     ) -> bool {
         // The last heartbeat may still be on its way.
-        let has_no_echo = self.missing_echoes > MISSING_ECHOES;
-        let is_silent = self.heard_at.is_some()
-            && self.heard_at.max(self.joined_at) <= silent_since
-            && self.witnesses.iter().any(is_connected);
-        if !(has_no_echo || is_silent) || !self.rejoin.take(now) {
+        let is_deaf = self.unreturned > UNRETURNED;
+        let is_silent = self.heard_at.max(self.joined_at) <= silent_since
+            && self.witness.as_ref().is_some_and(is_connected);
+        if !(is_deaf || is_silent) || !self.rejoin.take(now) {
             return false;
         }
-        let interface = self.interface.clone();
-        if has_no_echo {
-            self.has_echo = false;
-            alerts.raise(now, Fault::NoEcho { group, interface });
-        } else {
-            alerts.peers_silent(now, group, interface);
+        if !is_deaf {
+            alerts.peers_silent(now, self.group, self.interface.clone());
         }
-        self.missing_echoes = 0;
-        network.leave(group, &self.interface);
-        self.joined_at = network.join(group, &self.interface).is_ok().then_some(now);
-        if !self.is_joined() {
-            self.log(now, alerts, group, Event::GroupLeft);
-        }
-        has_no_echo
+        (self.unreturned, self.is_deaf) = (0, self.is_deaf || is_deaf);
+        network.leave(self.group, &self.interface);
+        self.join(now, network, alerts);
+        is_deaf
     }
 
-    pub(super) fn status(&self, now: Time, alerts: &Alerts) -> MembershipStatus {
-        let InterfaceAddress { name, index, address } = &self.interface;
-        let fault = |component| alerts.fault(&component).map(|(fault, _)| fault.clone());
-        let of_it = [Component::Join, Component::Echo, Component::SendBy];
-        let mut faults: Vec<_> =
-            of_it.into_iter().filter_map(|of| fault(of(name.clone()))).collect();
-        if !self.is_joined() && faults.is_empty() {
-            faults.extend(fault(Component::JoinLimit));
+    /// Its faults, except for the limit of memberships, which concerns many interfaces at once.
+    pub(super) fn faults(&self, target: SocketAddr) -> Vec<Fault> {
+        let (group, interface) = (self.group, || self.interface.clone());
+        let mut faults = Vec::new();
+        if let Some(JoinError::Other(error)) = &self.join_error {
+            faults.push(Fault::Join { group, interface: interface(), error: error.clone() });
         }
+        faults.extend(self.is_deaf.then(|| Fault::Deaf { group, interface: interface() }));
+        if let Some(error) = &self.send_error {
+            faults.push(Fault::SendBy { target, interface: interface(), error: error.clone() });
+        }
+        faults
+    }
+
+    pub(super) fn status(&self, now: Time) -> MembershipStatus {
+        let InterfaceAddress { name, index, address } = &self.interface;
         MembershipStatus {
             name: Some(name.clone()),
             index: Some(*index),
             address: Some(*address),
             is_joined: self.is_joined(),
-            echoed_ago: self.echoed_at.map(|at| now - at),
+            returned_ago: self.returned_at.map(|at| now - at),
             heard_ago: self.heard_at.map(|at| now - at),
-            faults,
+            ..MembershipStatus::default()
         }
     }
 }

@@ -1,6 +1,6 @@
 //! What the last look at this host's interfaces found.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use crate::{
     InterfaceAddress, Network, ScannedAddress,
@@ -38,27 +38,36 @@ impl Scan {
         self.interface(index).map(|found| found.name.clone())
     }
 
-    /// The index of the interface with this address, unless several have it.
-    pub(super) fn owner(&self, address: IpAddr) -> Option<u32> {
+    /// The interface by which a packet from this address comes, as far as the address shows it.
+    pub(super) fn interface_towards(&self, address: IpAddr) -> Option<u32> {
         let mut owners = self.all().filter(|found| found.address == address);
-        owners.next().filter(|_| owners.next().is_none()).map(|found| found.index)
+        let owner = owners.next().filter(|_| owners.next().is_none()).map(|found| found.index);
+        owner.or_else(|| Some(self.subnet(address)?.0))
     }
 
-    /// The addresses that heartbeats may come from, interface by interface. Not all may fit into a heartbeat, so the
-    /// chosen interfaces come first, each starting with the address that it sends from.
-    pub(super) fn sources(&self, chosen: &[InterfaceAddress]) -> Vec<IpAddr> {
-        let is_routable = |address| match address {
-            IpAddr::V4(address) => !address.is_loopback(),
-            IpAddr::V6(address) => !address.is_loopback() && !address.is_unicast_link_local(),
-        };
-        let up = self.addresses.iter().filter(|found| found.is_up).map(|found| &found.interface);
-        let others = up.filter(|other| is_routable(other.address) && !chosen.contains(other));
-        let mut sources: Vec<_> = chosen.iter().chain(others).collect();
-        sources.sort_by_key(|source| {
-            let rank = chosen.iter().position(|chosen| chosen.index == source.index);
-            (rank.unwrap_or(usize::MAX), source.index)
+    /// The interface and the broadcast address of the subnet that contains this address, if this host is in it.
+    pub(crate) fn subnet(&self, address: IpAddr) -> Option<(u32, IpAddr)> {
+        let IpAddr::V4(address) = address else { return None };
+        let subnets = self.addresses.iter().filter_map(|found| {
+            let IpAddr::V4(ours) = found.interface.address else { return None };
+            let hosts = u32::MAX.checked_shr(found.prefix_len.into())?;
+            let has_broadcast = found.is_up && !found.is_point_to_point && !ours.is_loopback();
+            let last = ours.to_bits() | hosts;
+            (has_broadcast && hosts > 1 && address.to_bits() | hosts == last).then_some((
+                hosts,
+                found.interface.index,
+                Ipv4Addr::from_bits(last),
+            ))
         });
-        sources.iter().map(|source| source.address).filter(|ip| !ip.is_unspecified()).collect()
+        subnets.min().map(|(_, index, broadcast)| (index, broadcast.into()))
+    }
+
+    /// This address, and the others of its interface. Several interfaces may have the same link-local address.
+    pub(crate) fn listing(&self, source: IpAddr, index: Option<u32>) -> Vec<IpAddr> {
+        let index = index.or_else(|| self.interface_towards(source));
+        let others =
+            self.all().filter(|other| Some(other.index) == index && other.address != source);
+        [source].into_iter().chain(others.map(|other| other.address)).collect()
     }
 
     fn all(&self) -> impl Iterator<Item = &InterfaceAddress> {

@@ -49,7 +49,7 @@ impl FakeNetwork {
         let up = |interface: &InterfaceAddress| {
             let is_point_to_point = interface.name.starts_with("utun");
             let interface = interface.clone();
-            ScannedAddress { interface, is_up: true, is_point_to_point }
+            ScannedAddress { interface, prefix_len: 24, is_up: true, is_point_to_point }
         };
         self.addresses = interfaces.iter().map(up).collect();
     }
@@ -68,7 +68,7 @@ impl FakeNetwork {
         if self.refused.iter().any(|refused| refused == call) { Err(error()) } else { Ok(()) }
     }
 
-    fn call(&mut self, call: String) -> Result<(), SystemError> {
+    fn note(&mut self, call: String) -> Result<(), SystemError> {
         let answer = self.answer(&call);
         self.calls.push(call);
         answer
@@ -77,7 +77,7 @@ impl FakeNetwork {
 
 impl Network for FakeNetwork {
     fn open(&mut self) -> Result<(), (SocketStep, SystemError)> {
-        self.call("open".into()).map_err(|error| (SocketStep::Bind, error))
+        self.note("open".into()).map_err(|error| (SocketStep::Bind, error))
     }
 
     fn close(&mut self) {
@@ -93,8 +93,8 @@ impl Network for FakeNetwork {
         self.news
     }
 
-    fn is_own_address(&mut self, source: SocketAddr) -> bool {
-        self.addresses.iter().any(|found| found.interface.address == source.ip())
+    fn source_for(&mut self, _: SocketAddr) -> Option<IpAddr> {
+        self.addresses.first().map(|found| found.interface.address)
     }
 
     fn route(&mut self, _: SocketAddrV4) -> Result<Option<u32>, SystemError> {
@@ -102,7 +102,7 @@ impl Network for FakeNetwork {
     }
 
     fn join(&mut self, _: IpAddr, interface: &InterfaceAddress) -> Result<(), JoinError> {
-        self.call(format!("join on {}", interface.name))?;
+        self.note(format!("join on {}", interface.name))?;
         let is_full_for = self.is_full_for.as_ref() == Some(&interface.name);
         if is_full_for || self.most_memberships.is_some_and(|most| self.memberships >= most) {
             return Err(JoinError::Limit(limit()));
@@ -123,14 +123,18 @@ impl Network for FakeNetwork {
         target: SocketAddr,
     ) -> Result<(), SystemError> {
         assert_eq!(target.port(), PORT);
-        self.call(format!("send by {}", interface.name))
+        self.note(format!("send by {}", interface.name))
     }
 
     fn send_to(&mut self, _: &[u8], target: SocketAddr) -> Result<(), SystemError> {
-        self.call(format!("send to {target}"))
+        self.note(format!("send to {target}"))
     }
 
-    fn seed_error(&mut self) -> Option<(SocketAddr, SystemError)> {
+    fn call(&mut self, packet: &[u8], target: SocketAddr) -> Result<(), SystemError> {
+        self.send_to(packet, target)
+    }
+
+    fn call_error(&mut self) -> Option<(SocketAddr, SystemError)> {
         self.lost.pop_front()
     }
 }

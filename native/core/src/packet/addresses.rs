@@ -6,12 +6,12 @@ use std::net::IpAddr;
 const MAX_ADDRESSES: usize = 8;
 
 /// Any address after the eighth is left out.
-pub fn write(addresses: impl IntoIterator<Item = IpAddr>) -> Vec<u8> {
-    let field = |address| match address {
+pub fn write(addresses: &[IpAddr]) -> Vec<u8> {
+    let field = |address: &IpAddr| match address {
         IpAddr::V4(address) => [&[4], &address.octets()[..]].concat(),
         IpAddr::V6(address) => [&[6], &address.octets()[..]].concat(),
     };
-    addresses.into_iter().take(MAX_ADDRESSES).flat_map(field).collect()
+    addresses.iter().take(MAX_ADDRESSES).flat_map(field).collect()
 }
 
 /// The list ends at anything that isn't an address, such as a field of a later release.
@@ -27,18 +27,22 @@ fn read(mut bytes: &[u8]) -> impl Iterator<Item = IpAddr> + Clone {
     })
 }
 
-/// Where to dial a node by IPv4 and by IPv6.
-pub type Dialable = [Option<IpAddr>; 2];
+pub(crate) fn lists(listed: &[u8], address: IpAddr) -> bool {
+    read(listed).any(|other| other == address)
+}
 
-/// Where to dial the sender. `None` unless it lists the packet's source, which anyone can choose for a recording.
+/// Adds where to dial the sender, by IPv4 and by IPv6. Adds nothing unless it lists the packet's source, which anyone can
+/// choose for a recording.
 ///
 /// The source itself may be of the other family, or link-local, which Erlang can't dial. The addresses that follow it in
-/// the list stand in, because those of one interface are listed together.
-pub fn dialable(listed: &[u8], source: IpAddr) -> Option<Dialable> {
-    let place = read(listed).position(|address| address == source)?;
+/// the list stand in.
+pub fn add_proven(known: &mut Vec<IpAddr>, listed: &[u8], source: IpAddr) {
+    let Some(place) = read(listed).position(|address| address == source) else { return };
     let mut from_source = read(listed).skip(place).chain(read(listed).take(place));
     let is_v6 = |ip: &IpAddr| matches!(ip, IpAddr::V6(ip) if !ip.is_unicast_link_local());
-    Some([from_source.clone().find(IpAddr::is_ipv4), from_source.find(is_v6)])
+    for address in [from_source.clone().find(IpAddr::is_ipv4), from_source.find(is_v6)] {
+        known.extend(address.filter(|new| known.len() < MAX_ADDRESSES && !known.contains(new)));
+    }
 }
 
 #[cfg(test)]
@@ -51,16 +55,20 @@ mod tests {
 
     #[test]
     fn a_source_only_counts_if_it_is_listed() {
-        let mut listed = write(["10.0.0.1", "fd00::1", "fe80::2", "fd01::2", "10.1.0.2"].map(ip));
+        let mut listed = write(&["10.0.0.1", "fd00::1", "fe80::2", "fd01::2", "10.1.0.2"].map(ip));
         listed.extend([9, 4, 10, 6, 6, 6]);
-        let dialable = |source| dialable(&listed, ip(source));
-        assert_eq!(dialable("10.0.0.1"), Some([Some(ip("10.0.0.1")), Some(ip("fd00::1"))]));
-        assert_eq!(dialable("fe80::2"), Some([Some(ip("10.1.0.2")), Some(ip("fd01::2"))]));
-        assert_eq!(dialable("10.6.6.6"), None);
+        let proven = |source| {
+            let mut known = Vec::new();
+            add_proven(&mut known, &listed, ip(source));
+            known
+        };
+        assert_eq!(proven("10.0.0.1"), ["10.0.0.1", "fd00::1"].map(ip));
+        assert_eq!(proven("fe80::2"), ["10.1.0.2", "fd01::2"].map(ip));
+        assert!(proven("10.6.6.6").is_empty());
     }
 
     #[test]
     fn at_most_eight_addresses_are_written() {
-        assert_eq!(write([ip("10.0.0.1"); 9]), [4, 10, 0, 0, 1].repeat(8));
+        assert_eq!(write(&[ip("10.0.0.1"); 9]), [4, 10, 0, 0, 1].repeat(8));
     }
 }

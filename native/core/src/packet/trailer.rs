@@ -9,7 +9,7 @@
 //! Numbers are big-endian. Bit 0 of the flags means signed, bit 1 that the node is leaving. In a signed trailer, other
 //! bits and later fields are ignored, since the MAC covers them. A later version counts as no trailer.
 
-use std::ops::Deref;
+use std::{net::IpAddr, ops::Deref};
 
 use sha2::{Digest, Sha256};
 
@@ -67,6 +67,13 @@ impl Label {
         let digest = cluster.map(|cluster| Sha256::digest(cluster.as_bytes()));
         let first = digest.and_then(|digest| digest.first_chunk().copied());
         Self(first.unwrap_or_default())
+    }
+
+    /// The label of the broadcasts that stand in for this group. To nodes that don't expect them, or that are in another
+    /// group, they belong to another cluster.
+    pub(crate) fn for_fallback(self, group: IpAddr) -> Self {
+        let IpAddr::V4(group) = group else { return self };
+        Self((u64::from_be_bytes(self.0) ^ u64::from(group.to_bits())).to_be_bytes())
     }
 }
 

@@ -1,15 +1,18 @@
 //! What went wrong lately with the connection to one peer, and when to try again.
+//!
+//! There are two kinds of failure: attempts that fail, and connections that end before they are stable. Each kind is
+//! counted in a streak, and the pause after a failure grows with the age of its streak.
 
 use std::time::Duration;
 
-use crate::{Report, Time, status::Problem};
+use crate::{Time, event::DisconnectReason, status::Problem};
 
-/// The pause after a failure is this part of the time since the first one, so it hardly prolongs an outage.
+/// The pause is this part of the streak's age, so it hardly prolongs an outage.
 const PAUSE_DIVISOR: u32 = 100;
 const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
-/// A connection that ends sooner counts as a failure.
+/// A connection that lasts this long is stable.
 const STABLE: Duration = Duration::from_secs(15);
 
 /// The same if its ticks timed out, which takes Erlang up to 75 s by default.
@@ -25,6 +28,10 @@ const FLAPS: u32 = 3;
 /// `global` has settled this long after one fault. Connections that still end then are a problem.
 const SETTLED: Duration = Duration::from_secs(5);
 
+pub(crate) fn is_stable(lasted: Duration, reason: DisconnectReason) -> bool {
+    lasted >= if reason == DisconnectReason::TimedOut { STABLE_TICKS } else { STABLE }
+}
+
 /// Failures of one kind in a row.
 #[derive(Clone, Copy, Debug, Default)]
 struct Streak {
@@ -34,82 +41,96 @@ struct Streak {
 }
 
 impl Streak {
-    /// Counts a failure. Returns when to try again.
-    fn extend(&mut self, now: Time) -> Time {
+    /// Counts a failure. Returns the pause after it.
+    fn extend(&mut self, now: Time) -> Duration {
         if self.count == 0 {
             self.since = now;
         }
         (self.count, self.last_at) = (self.count.saturating_add(1), now);
-        now + ((now - self.since) / PAUSE_DIVISOR).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
+        ((now - self.since) / PAUSE_DIVISOR).clamp(SHORTEST_PAUSE, LONGEST_PAUSE)
     }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Failures {
+    /// Failed attempts since the last connection.
     attempts: Streak,
     /// A lost connection, and the short ones that followed it.
-    ends: Streak,
+    losses: Streak,
     /// How long the last connection lasted.
     lasted: Duration,
-    pub(super) retry_at: Time,
+    retry_at: Time,
     pub(super) probe_at: Time,
 }
 
 impl Failures {
     pub(super) fn attempt_failed(&mut self, now: Time) {
-        self.retry_at = self.attempts.extend(now);
+        self.retry_at = now + self.attempts.extend(now);
     }
 
-    pub(super) fn connected(&mut self) {
+    pub(super) fn connected(&mut self, now: Time) {
+        // After an outage, the next loss has nothing to do with the last one.
+        if self.attempts.count > 0 && now - self.attempts.since >= STABLE {
+            self.losses = Streak::default();
+        }
         self.attempts = Streak::default();
     }
 
-    pub(super) fn connection_ended(&mut self, now: Time, lasted: Duration, report: Report) {
-        if lasted >= if report == Report::TimedOut { STABLE_TICKS } else { STABLE } {
-            self.ends = Streak::default();
+    pub(super) fn connection_ended(
+        &mut self,
+        now: Time,
+        lasted: Duration,
+        reason: DisconnectReason,
+    ) {
+        if is_stable(lasted, reason) {
+            self.losses = Streak::default();
         }
-        self.lasted = lasted;
-        let retry_at = self.ends.extend(now);
-        self.retry_at = match self.ends.count {
-            1 => now,
-            _ if report == Report::TimedOut => retry_at,
-            _ => retry_at.max(now + lasted.min(HOLD_DOWN)),
+        let pause = self.losses.extend(now);
+        let pause = match reason {
+            _ if self.losses.count == 1 => Duration::ZERO,
+            DisconnectReason::Closed => pause.max(lasted.min(HOLD_DOWN)),
+            _ => pause,
         };
+        (self.lasted, self.retry_at) = (lasted, now + pause);
     }
 
-    /// What is wrong now, and since when. A failed attempt means nothing until a later heartbeat shows that the node still
-    /// runs. Connections have stopped ending once one clearly outlasts the one before.
+    /// What is wrong now, and since when.
     pub(super) fn problem(&self, heard_at: Time, up_for: Duration) -> Option<(Problem, Time)> {
-        let Self { attempts, ends, .. } = self;
+        let Self { attempts, losses, .. } = self;
         if attempts.count > 0 {
+            // A failed attempt means nothing until a later heartbeat shows that the node still runs.
             return (attempts.since < heard_at).then_some((Problem::Unreachable, attempts.since));
         }
-        let is_unstable =
-            self.is_flapping() && ends.last_at - ends.since >= SETTLED && up_for <= 2 * self.lasted;
-        is_unstable.then_some((Problem::Unstable, ends.since))
+        let is_pattern = self.is_flapping() && losses.last_at - losses.since >= SETTLED;
+        // It is over once a connection clearly outlasts the one before.
+        (is_pattern && up_for <= 2 * self.lasted).then_some((Problem::Unstable, losses.since))
     }
 
-    /// Failed attempts since the last connection.
-    pub(super) fn attempts(&self) -> u32 {
-        self.attempts.count
+    pub(super) fn retry_at(&self) -> Time {
+        self.retry_at
+    }
+
+    /// Whether the last attempt failed.
+    pub(super) fn is_unreachable(&self) -> bool {
+        self.attempts.count > 0
     }
 
     pub(super) fn count(&self) -> u32 {
-        self.attempts.count.saturating_add(self.ends.count)
+        self.attempts.count.saturating_add(self.losses.count)
     }
 
     /// After a lost connection, one failed attempt is normal.
     pub(super) fn may_have_stopped(&self) -> bool {
-        self.ends.count > 0 && self.attempts.count == 1
+        self.losses.count > 0 && self.attempts.count == 1
     }
 
     /// Whether it stays down on purpose, although no attempt has failed.
     pub(super) fn is_held_down(&self) -> bool {
-        self.is_flapping() && self.attempts.count == 0
+        self.is_flapping() && !self.is_unreachable()
     }
 
     /// Whether connections keep ending. Hurrying then only makes `global` cut more of them.
     pub(super) fn is_flapping(&self) -> bool {
-        self.ends.count >= FLAPS
+        self.losses.count >= FLAPS
     }
 }

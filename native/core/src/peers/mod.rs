@@ -7,19 +7,17 @@ mod status;
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
-pub(crate) use self::link::Link;
 pub use self::link::Loss;
-use self::{
-    failures::Failures,
-    peer::{Peer, State},
-};
+use self::peer::{Peer, State};
+pub(crate) use self::{failures::is_stable, link::Link};
 use crate::{
-    Event, NodeName, Now, RecvMeta, Refusal, Time,
+    Event, NodeName, Now, Time,
     budget::{NewNames, PROBE_INTERVAL, PROBES},
     dials::Dials,
     event::DisconnectReason,
-    pace,
-    packet::{Claim, addresses::Dialable},
+    pace::Silence,
+    packet::Heartbeat,
+    paths::{Origin, Standing},
     replay::{Verdict, Window},
     status::HeartbeatForm,
     token_bucket::TokenBucket,
@@ -29,12 +27,6 @@ use crate::{
 const DIAL_DELAY_PER_NODE: Duration = Duration::from_millis(50);
 const SHORTEST_DIAL_DELAY: Duration = Duration::from_millis(500);
 const LONGEST_DIAL_DELAY: Duration = Duration::from_secs(5);
-
-/// We dial a peer that returns this long before we answer it, which would make it dial too.
-const HEAD_START: Duration = Duration::from_millis(50);
-
-/// A peer silent for this many heartbeat intervals may have restarted.
-const SILENT_GAPS: u32 = 4;
 
 /// A peer heard in this time isn't forgotten. Otherwise a flood of forged names could make us forget who signs.
 const REMEMBERED: Duration = Duration::from_secs(120);
@@ -68,27 +60,26 @@ pub(crate) struct Peers {
     alive: usize,
 }
 
-/// A heartbeat, as the peers see it.
-#[derive(Clone, Copy, Debug)]
+/// How an accepted heartbeat came.
 pub(crate) struct Heard<'a> {
-    pub(crate) node: &'a NodeName,
-    /// It isn't in the table yet.
+    /// Its name isn't in the table yet.
     pub(crate) is_new: bool,
-    pub(crate) source: IpAddr,
-    /// Our own name, if we have one.
-    pub(crate) by: Option<&'a NodeName>,
-    /// It is new and echoes us, so it waits for us.
-    pub(crate) echoes_us: bool,
-    pub(crate) may_connect: bool,
-    pub(crate) longest_gap: Duration,
-    /// It is the first one that we hear of an incarnation.
-    pub(crate) has_restarted: bool,
-    /// `None` if the heartbeat may be a recording.
-    pub(crate) is_leaving: Option<bool>,
-    /// `None` unless it proves where it came from.
-    pub(crate) dialable: Option<Dialable>,
+    pub(crate) verdict: Verdict,
+    pub(crate) origin: &'a Origin,
     pub(crate) form: HeartbeatForm,
-    pub(crate) secret_index: Option<usize>,
+    /// It is a goodbye, and we have no secret to verify it.
+    pub(crate) is_unsigned_goodbye: bool,
+    /// The encoded addresses that it lists.
+    pub(crate) listed: &'a [u8],
+}
+
+/// What a heartbeat calls for.
+#[derive(Clone, Copy)]
+pub(crate) struct News {
+    /// The peer isn't connected, or its connection is in doubt.
+    pub(crate) needs_attempt: bool,
+    /// The peer may not know us.
+    pub(crate) needs_answer: bool,
 }
 
 impl Peers {
@@ -99,7 +90,7 @@ impl Peers {
             refresh_interval,
             new_names: NewNames::new(capacity),
             dials: Dials::default(),
-            probes: TokenBucket::new(PROBES.into(), PROBE_INTERVAL / PROBES.into()),
+            probes: TokenBucket::new(PROBES, PROBE_INTERVAL / PROBES),
             connected: 0,
             alive: 0,
         }
@@ -114,49 +105,9 @@ impl Peers {
         self.alive
     }
 
-    /// Ends what only heartbeats keep true, for the peers that have fallen silent. Counts the peers again.
-    pub(crate) fn expire(&mut self, now: Time, longest_gap: Duration, events: &mut Vec<Event>) {
-        let silence = pace::recent(longest_gap);
-        (self.alive, self.connected) = (0, 0);
-        self.table.retain(|node, peer| {
-            let ago = now - peer.heard_at;
-            if ago > silence {
-                peer.failures = Failures::default();
-                peer.dialable = Dialable::default();
-                // With the user's own functions, no report may ever come.
-                if matches!(peer.state, State::Up { is_watched: false, .. }) {
-                    self.dials.cancel(peer.state.turn(), node);
-                    events.extend(peer.disconnect(now, node, DisconnectReason::Silent));
-                }
-            }
-            if !peer.is_up() {
-                peer.goodbye_at.take_if(|at| now - *at > silence);
-            }
-            self.alive += usize::from(ago <= 2 * longest_gap);
-            self.connected += usize::from(peer.is_up());
-            ago <= DAY || !peer.is_idle()
-        });
-    }
-
     /// Returns the name without allocating, and which of its heartbeats came.
     pub(crate) fn get(&self, name: &str) -> Option<(&NodeName, &Window)> {
         self.table.get_key_value(name).map(|(node, peer)| (node, &peer.window))
-    }
-
-    /// Remembers a signed heartbeat, and reports what is odd about it.
-    pub(crate) fn note(
-        &mut self,
-        now: Now,
-        node: &NodeName,
-        claim: &Claim,
-        verdict: Verdict,
-        events: &mut Vec<Event>,
-    ) {
-        if let Some(peer) = self.table.get_mut(node)
-            && let Some(arrival) = peer.window.note(now, node, claim, verdict, events)
-        {
-            events.extend(peer.link.note(now, node, claim, arrival));
-        }
     }
 
     /// `None` if the peer doesn't sign.
@@ -167,63 +118,105 @@ impl Peers {
 
     /// Whether this peer is connected and should be heard.
     pub(crate) fn is_expected(&self, node: &NodeName) -> bool {
-        self.table.get(node).is_some_and(|peer| peer.is_up() && !peer.is_leaving())
+        self.table.get(node).is_some_and(Peer::is_expected)
     }
 
     pub(crate) fn is_up(&self, node: &NodeName) -> bool {
         self.table.get(node).is_some_and(Peer::is_up)
     }
 
-    /// Takes note of an accepted heartbeat. Returns when its node should hear from us, if early.
-    pub(crate) fn hear(
+    /// What we know about the sender of a heartbeat that was just [noted](Self::note).
+    pub(crate) fn standing(&self, now: Time, heartbeat: &Heartbeat, silence: Silence) -> Standing {
+        let standing = |peer: &Peer| Standing {
+            is_connected: peer.is_expected(),
+            is_proven: heartbeat.claim.as_ref().is_some_and(|claim| peer.window.is_latest(claim)),
+            is_in_group: peer.in_group_at.is_some_and(|at| now - at <= silence.overdue),
+        };
+        self.table.get(&heartbeat.node).map(standing).unwrap_or_default()
+    }
+
+    /// Where this peer has proved to be. `None` unless it is heard.
+    pub(crate) fn dialable(&self, now: Time, name: &str, silence: Silence) -> Option<&[IpAddr]> {
+        let peer = self.table.get(name).filter(|peer| now - peer.heard_at <= silence.silent)?;
+        Some(&peer.addresses)
+    }
+
+    /// Inserts a new name, if it may. If the table is full, it replaces the peer that was silent longest.
+    pub(crate) fn admit(
         &mut self,
         now: Time,
-        heard: Heard<'_>,
+        node: &NodeName,
+        source: IpAddr,
+        silence: Silence,
         events: &mut Vec<Event>,
-    ) -> Result<Option<Time>, Refusal> {
-        if heard.is_new
-            && let Err(refusal) = self.insert(now, heard, events)
-        {
-            // If we don't connect, a name too many costs nothing.
-            return if heard.may_connect { Err(refusal) } else { Ok(None) };
+    ) -> bool {
+        if !self.new_names.take(now, source) {
+            return false;
         }
-        let Some(peer) = self.table.get_mut(heard.node) else { return Ok(None) };
-        let was_silent = peer.heard_at + heard.longest_gap * SILENT_GAPS <= now;
-        (peer.heard_at, peer.form, peer.secret_index) = (now, heard.form, heard.secret_index);
-        if let Some(dialable) = heard.dialable {
-            peer.dialable = dialable;
-        }
-        if let Some(is_leaving) = heard.is_leaving {
-            peer.goodbye_at = is_leaving.then_some(now);
-        }
-        if heard.has_restarted || peer.is_leaving() {
-            peer.failures = Failures::default();
-            if let State::Queued { at, .. } = peer.state {
-                self.dials.cancel(Some(at), heard.node);
-                peer.state = State::Idle { is_lost: false };
+        if self.table.len() >= self.capacity && !self.evict(now) {
+            self.expire(now, silence, events);
+            if self.table.len() >= self.capacity && !self.evict(now) {
+                return false;
             }
         }
-        if peer.is_leaving() || !heard.may_connect {
-            return Ok(None);
+        self.table.insert(node.clone(), Peer::new(now, source));
+        true
+    }
+
+    /// Takes note of an accepted heartbeat. `None` for a copy or a goodbye.
+    pub(crate) fn note(
+        &mut self,
+        now: Now,
+        heartbeat: &Heartbeat,
+        heard: &Heard<'_>,
+        silence: Silence,
+        events: &mut Vec<Event>,
+    ) -> Option<News> {
+        let peer = self.table.get_mut(&heartbeat.node)?;
+        let is_back =
+            heard.is_new || peer.is_missed() || now.time - peer.heard_at > silence.overdue;
+        let has_restarted = heard.verdict == Verdict::New
+            && heartbeat.claim.as_ref().is_some_and(|claim| !peer.window.knows(claim));
+        peer.note(now, heartbeat, heard, events);
+        if !heard.verdict.is_news() {
+            return None;
         }
-        let is_newcomer = heard.is_new || was_silent || peer.is_missed();
-        self.alive += usize::from(is_newcomer);
+        if has_restarted || peer.is_leaving() {
+            peer.failures = Default::default();
+            if let State::Queued(at) = peer.state {
+                self.dials.cancel(Some(at), &heartbeat.node);
+                peer.state = State::Idle;
+            }
+        }
+        self.alive += usize::from(is_back && !peer.is_leaving());
+        let needs_attempt = peer.needs_attempt(now.time);
+        (!peer.is_leaving())
+            .then_some(News { needs_attempt, needs_answer: is_back || has_restarted })
+    }
+
+    /// Gives a peer that was just heard its turn to be dialled, and to be probed. If we `yield`, it may dial first.
+    pub(crate) fn queue(
+        &mut self,
+        now: Time,
+        node: &NodeName,
+        host: IpAddr,
+        yields: bool,
+        events: &mut Vec<Event>,
+    ) {
+        let Some(peer) = self.table.get_mut(node) else { return };
         match peer.state {
-            State::Idle { .. } => {
-                let yields = heard.is_new
-                    && !heard.echoes_us
-                    && self.refresh_interval.is_none()
-                    && heard.by.is_some_and(|by| !dials_first(by, heard.node));
-                let at = if yields {
-                    now + SHORTEST_DIAL_DELAY
-                } else {
-                    peer.failures.retry_at.max(now)
-                };
-                peer.state = State::Queued { at, yields_since: yields.then_some(now) };
-                self.dials.add(at, heard.node.clone(), heard.source, peer.failures.count() > 0);
+            State::Idle => {
+                let mut at = peer.failures.retry_at().max(now);
+                if yields && self.refresh_interval.is_none() {
+                    let nodes = self.alive.try_into().unwrap_or(u32::MAX);
+                    let delay = DIAL_DELAY_PER_NODE.saturating_mul(nodes);
+                    at += delay.clamp(SHORTEST_DIAL_DELAY, LONGEST_DIAL_DELAY);
+                }
+                peer.state = State::Queued(at);
+                self.dials.add(at, node.clone(), host, peer.failures.count() > 0);
             }
             State::Up { recheck_at: Some(at), .. } if at <= now => {
-                self.dials.add(at, heard.node.clone(), heard.source, false);
+                self.dials.add(at, node.clone(), host, false);
             }
             _ => {}
         }
@@ -232,32 +225,19 @@ impl Peers {
             && self.probes.take(now)
         {
             peer.failures.probe_at = now + PROBE_INTERVAL;
-            events.push(Event::ProbeDue(heard.node.clone()));
+            events.push(Event::ProbeDue(node.clone()));
         }
-        let answer_at = if heard.is_new || peer.is_up() { now } else { now + HEAD_START };
-        Ok((is_newcomer || heard.has_restarted).then_some(answer_at))
     }
 
     /// Returns the next peer to connect to now. Each must be [reported](Self::report) on.
     pub(crate) fn next_announcement(&mut self, now: Time) -> Option<NodeName> {
-        let delay = DIAL_DELAY_PER_NODE.saturating_mul(self.alive.try_into().unwrap_or(u32::MAX));
-        let delay = delay.clamp(SHORTEST_DIAL_DELAY, LONGEST_DIAL_DELAY);
-        while let Some((node, host)) = self.dials.next(now) {
-            let Some(peer) = self.table.get_mut(&node) else { continue };
-            match &mut peer.state {
-                // More nodes were heard since it began to wait.
-                State::Queued { at, yields_since: Some(since) } if *since + delay > now => {
-                    *at = *since + delay;
-                    self.dials.add(*at, node, host, false);
-                    continue;
-                }
-                State::Up { recheck_at, .. } => *recheck_at = None,
-                state => *state = State::Dialling,
-            }
-            self.dials.began(now, node.clone(), host);
-            return Some(node);
+        let node = self.dials.begin_next(now)?;
+        match self.table.get_mut(&node).map(|peer| &mut peer.state) {
+            Some(State::Up { recheck_at, .. }) => *recheck_at = None,
+            Some(state) => *state = State::Dialling,
+            None => {}
         }
-        None
+        Some(node)
     }
 
     pub(crate) fn next_turn(&self) -> Option<Time> {
@@ -288,9 +268,8 @@ impl Peers {
                 && peer.failures.is_held_down()
                 && !peer.is_leaving()
             {
-                let at = peer.failures.retry_at;
-                peer.state = State::Queued { at, yields_since: None };
-                self.dials.add(at, node.clone(), path.source.ip(), true);
+                peer.state = State::Queued(peer.failures.retry_at());
+                self.dials.add(peer.failures.retry_at(), node.clone(), path.source.ip(), true);
             }
             return peer.is_missed() && !peer.is_leaving();
         }
@@ -303,76 +282,38 @@ impl Peers {
             && let Some(next) = self.dials.advance_retry(now)
             && let Some(next) = self.table.get_mut(&next)
         {
-            next.state = State::Queued { at: now, yields_since: None };
+            next.state = State::Queued(now);
         }
         false
     }
 
-    /// Notes how a heartbeat came.
-    pub(crate) fn note_path(
-        &mut self,
-        now: Time,
-        node: &NodeName,
-        path: &RecvMeta,
-        is_to_seed: bool,
-    ) {
-        let Some(peer) = self.table.get_mut(node) else { return };
-        if peer.heard_at == now {
-            peer.path = Some(*path);
-        }
-        if !is_to_seed {
-            peer.in_group_at = Some(now);
-        }
-    }
-
-    /// The hosts of the connected peers that only reach us as one of their seeds.
-    pub(crate) fn callers(&self, now: Time, recent: Duration) -> impl Iterator<Item = IpAddr> {
-        self.table.values().filter_map(move |peer| peer.caller(now, recent))
-    }
-
-    /// Whether this peer was heard, but never in the group.
-    pub(crate) fn is_outside_group(&self, node: &NodeName) -> bool {
-        self.table.get(node).is_some_and(|peer| peer.in_group_at.is_none())
-    }
-
-    pub(crate) fn dialable(&self, name: &str) -> Option<Dialable> {
-        self.table.get(name).map(|peer| peer.dialable)
-    }
-
-    /// Inserts a new name. If the table is full, it replaces the peer that was silent longest.
-    fn insert(
-        &mut self,
-        now: Time,
-        heard: Heard<'_>,
-        events: &mut Vec<Event>,
-    ) -> Result<(), Refusal> {
-        if !self.new_names.take(now, heard.source) {
-            return Err(Refusal::OverLimit);
-        }
-        if self.table.len() >= self.capacity {
-            let oldest = self.longest_silent(now).or_else(|| {
-                self.expire(now, heard.longest_gap, events);
-                self.longest_silent(now)
-            });
-            match oldest {
-                Some(oldest) => drop(self.table.remove(&oldest)),
-                None if self.table.len() < self.capacity => {}
-                None => return Err(Refusal::OverLimit),
+    /// Ends what only heartbeats keep true, for the peers that have fallen silent. Counts the peers again.
+    pub(crate) fn expire(&mut self, now: Time, silence: Silence, events: &mut Vec<Event>) {
+        (self.alive, self.connected) = (0, 0);
+        self.table.retain(|node, peer| {
+            let ago = now - peer.heard_at;
+            if ago > silence.silent {
+                peer.failures = Default::default();
+                // With the user's own functions, no report may ever come.
+                if matches!(peer.state, State::Up { is_watched: false, .. }) {
+                    self.dials.cancel(peer.state.turn(), node);
+                    events.push(peer.disconnect(now, node, DisconnectReason::Silent));
+                }
             }
-        }
-        self.table.insert(heard.node.clone(), Peer::new(now, heard.source));
-        Ok(())
+            if !peer.is_up() {
+                peer.goodbye_at.take_if(|at| now - *at > silence.silent);
+            }
+            self.alive += usize::from(ago <= silence.overdue);
+            self.connected += usize::from(peer.is_up());
+            ago <= DAY || !peer.is_idle()
+        });
     }
 
-    fn longest_silent(&self, now: Time) -> Option<NodeName> {
+    /// Drops the peer that was silent longest, if one may be dropped.
+    fn evict(&mut self, now: Time) -> bool {
         let idle = self.table.iter().filter(|(_, peer)| peer.is_idle());
-        let (node, peer) = idle.min_by_key(|(_, peer)| peer.heard_at)?;
-        (peer.heard_at + REMEMBERED <= now).then(|| node.clone())
+        let oldest = idle.min_by_key(|(_, peer)| peer.heard_at);
+        let oldest = oldest.filter(|(_, peer)| peer.heard_at + REMEMBERED <= now);
+        oldest.map(|(node, _)| node.clone()).and_then(|node| self.table.remove(&node)).is_some()
     }
-}
-
-/// Decides which of two nodes dials first, so that each node does for about half of its peers.
-fn dials_first(one: &NodeName, other: &NodeName) -> bool {
-    let is_odd = |node: &NodeName| node.as_str().bytes().fold(0, |sum, byte| sum ^ byte) & 1 == 1;
-    (one.as_str() < other.as_str()) == (is_odd(one) == is_odd(other))
 }

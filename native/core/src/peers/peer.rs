@@ -1,36 +1,29 @@
-//! One peer: when and how it was heard, and whether to connect to it.
+//! One peer: what its heartbeats have shown, and the state of the connection to it.
 
-use std::{net::IpAddr, time::Duration};
+use std::net::IpAddr;
 
-use super::{Link, failures::Failures};
+use super::{Heard, Link, failures::Failures};
 use crate::{
-    Event, NodeName, RecvMeta, Report, Time,
-    alerts::LINES,
-    backoff::Backoff,
+    Event, NodeName, Now, RecvMeta, Report, Time,
     event::DisconnectReason,
-    packet::addresses::Dialable,
-    replay::Window,
+    packet::{Claim, Heartbeat, addresses},
+    replay::{Verdict, Window},
     status::{HeartbeatForm, Problem},
 };
 
 /// The connection to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// Its next heartbeat queues it. It is lost if it wasn't heard since its connection ended.
-    Idle {
-        is_lost: bool,
-    },
-    /// It will be dialled at this time. At a first contact, the other side may have time to dial first.
-    Queued {
-        at: Time,
-        yields_since: Option<Time>,
-    },
+    /// Its next heartbeat queues it.
+    Idle,
+    /// It will be dialled at this time.
+    Queued(Time),
     Dialling,
-    /// From `recheck_at` on, a heartbeat makes us ask whether it is still connected. The end of a watched connection
-    /// is reported.
     Up {
+        /// Whether the end of the connection will be reported.
         is_watched: bool,
         since: Time,
+        /// From then on, a heartbeat makes us ask whether it is still connected.
         recheck_at: Option<Time>,
     },
 }
@@ -39,93 +32,129 @@ impl State {
     /// The time under which the peer may be waiting among the dials.
     pub(super) fn turn(self) -> Option<Time> {
         match self {
-            Self::Queued { at, .. } => Some(at),
+            Self::Queued(at) => Some(at),
             Self::Up { recheck_at, .. } => recheck_at,
-            Self::Idle { .. } | Self::Dialling => None,
+            Self::Idle | Self::Dialling => None,
         }
     }
-}
-
-/// What the log last said about a peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Logged {
-    Nothing,
-    Connected,
-    Disconnected,
-    Unreachable,
 }
 
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) state: State,
     pub(super) failures: Failures,
+    /// When its connection ended, unless it was heard since.
+    pub(super) lost_at: Option<Time>,
     /// The last heartbeat: when and how it came.
     pub(super) heard_at: Time,
     pub(super) form: HeartbeatForm,
     pub(super) secret_index: Option<usize>,
     pub(super) path: Option<RecvMeta>,
     pub(super) goodbye_at: Option<Time>,
-    /// When it was last heard in the group or by broadcast, and not as the seed of its node.
     pub(super) in_group_at: Option<Time>,
-    pub(super) dialable: Dialable,
+    /// Where its last heartbeat, with all copies, proves it to be.
+    pub(super) addresses: Vec<IpAddr>,
     pub(super) window: Window,
     pub(super) link: Link,
     /// The source that is charged for this name until the peer is connected.
     pub(super) named_by: Option<IpAddr>,
-    logged: Logged,
-    lines: Backoff,
 }
 
 impl Peer {
     pub(super) fn new(now: Time, source: IpAddr) -> Self {
         Self {
-            state: State::Idle { is_lost: false },
+            state: State::Idle,
             failures: Failures::default(),
+            lost_at: None,
             heard_at: now,
             form: HeartbeatForm::Plain,
             secret_index: None,
             path: None,
             goodbye_at: None,
             in_group_at: None,
-            dialable: Dialable::default(),
+            addresses: Vec::new(),
             window: Window::default(),
             link: Link::default(),
             named_by: Some(source),
-            logged: Logged::Nothing,
-            lines: LINES,
         }
     }
 
     pub(super) fn is_up(&self) -> bool {
-        self.up_since().is_some()
+        matches!(self.state, State::Up { .. })
     }
 
-    fn up_since(&self) -> Option<Time> {
-        if let State::Up { since, .. } = self.state { Some(since) } else { None }
+    pub(super) fn is_idle(&self) -> bool {
+        self.state == State::Idle
     }
 
     pub(super) fn is_leaving(&self) -> bool {
         self.goodbye_at.is_some()
     }
 
-    /// Its host, if it is connected, and has lately reached us only as one of its seeds.
-    pub(super) fn caller(&self, now: Time, recent: Duration) -> Option<IpAddr> {
-        let is_caller = self.is_up() && self.in_group_at.is_none_or(|at| now - at > recent);
-        self.path
-            .filter(|_| is_caller && now - self.heard_at <= recent)
-            .map(|path| path.source.ip())
-    }
-
-    pub(super) fn is_idle(&self) -> bool {
-        matches!(self.state, State::Idle { .. })
+    /// Whether it is connected and should be heard.
+    pub(super) fn is_expected(&self) -> bool {
+        self.is_up() && !self.is_leaving()
     }
 
     /// Whether its connection ended unexpectedly, so that both sides should hear each other soon.
     pub(super) fn is_missed(&self) -> bool {
-        self.state == State::Idle { is_lost: true } && !self.failures.is_flapping()
+        self.lost_at.is_some() && !self.failures.is_flapping()
     }
 
-    /// Takes note of a connection that began, failed or ended. Returns what the log should say.
+    pub(super) fn needs_attempt(&self, now: Time) -> bool {
+        !matches!(self.state, State::Up { recheck_at: None, .. })
+            || self.connection_problem(now).is_some()
+    }
+
+    /// What is wrong with the connection now, and since when.
+    pub(super) fn connection_problem(&self, now: Time) -> Option<(Problem, Time)> {
+        self.failures.problem(self.heard_at, now - self.up_since(now))
+    }
+
+    pub(super) fn note(
+        &mut self,
+        now: Now,
+        heartbeat: &Heartbeat,
+        heard: &Heard<'_>,
+        events: &mut Vec<Event>,
+    ) {
+        if heard.origin.is_in_group() {
+            self.in_group_at = Some(now.time);
+        }
+        if heard.verdict.is_news() {
+            (self.heard_at, self.lost_at, self.path) = (now.time, None, Some(heard.origin.meta));
+            (self.form, self.secret_index) = (heard.form, heartbeat.secret_index);
+        }
+        match &heartbeat.claim {
+            Some(claim) => self.note_signed(now, &heartbeat.node, claim, heard, events),
+            None if !heard.is_unsigned_goodbye => self.goodbye_at = None,
+            // Anyone can forge this goodbye, so it never prevents a first connection.
+            None if self.is_up() => self.goodbye_at = Some(now.time),
+            None => {}
+        }
+    }
+
+    fn note_signed(
+        &mut self,
+        now: Now,
+        node: &NodeName,
+        claim: &Claim,
+        heard: &Heard<'_>,
+        events: &mut Vec<Event>,
+    ) {
+        if let Some(arrival) = self.window.note(now, node, claim, heard.verdict, events) {
+            events.extend(self.link.note(now, node, claim, arrival));
+        }
+        if heard.verdict == Verdict::New {
+            self.goodbye_at = claim.is_leaving.then_some(now.time);
+            self.addresses.retain(|known| addresses::lists(heard.listed, *known));
+        }
+        if self.window.is_latest(claim) {
+            addresses::add_proven(&mut self.addresses, heard.listed, heard.origin.meta.source.ip());
+        }
+    }
+
+    /// Takes note of a connection that began, failed or ended. Returns the event, unless it was to be expected.
     pub(super) fn report(
         &mut self,
         now: Time,
@@ -133,55 +162,40 @@ impl Peer {
         report: Report,
         recheck_at: Option<Time>,
     ) -> Option<Event> {
-        let since = self.up_since().unwrap_or(now);
-        match report {
+        let reason = match report {
             Report::Connected | Report::Watched => {
+                let (was_up, since) = (self.is_up(), self.up_since(now));
                 let is_watched = report == Report::Watched || recheck_at.is_none();
-                self.state = State::Up { is_watched, since, recheck_at };
-                self.failures.connected();
-                self.log(Logged::Connected).then(|| Event::PeerConnected(node.clone()))
+                (self.state, self.lost_at) = (State::Up { is_watched, since, recheck_at }, None);
+                self.failures.connected(now);
+                return (!was_up).then(|| Event::PeerConnected(node.clone()));
             }
             Report::Unreachable => {
-                self.state = State::Idle { is_lost: false };
+                (self.state, self.lost_at) = (State::Idle, None);
                 self.failures.attempt_failed(now);
                 let is_expected = self.is_leaving() || self.failures.may_have_stopped();
-                let may_log =
-                    !is_expected && self.logged != Logged::Unreachable && self.lines.take(now);
-                (may_log && self.log(Logged::Unreachable))
-                    .then(|| Event::PeerUnreachable(node.clone()))
+                return (!is_expected).then(|| Event::PeerUnreachable(node.clone()));
             }
-            Report::Down | Report::TimedOut => {
-                self.failures.connection_ended(now, now - since, report);
-                let reason = match report {
-                    Report::TimedOut => DisconnectReason::TimedOut,
-                    _ => DisconnectReason::Closed,
-                };
-                self.disconnect(now, node, reason)
-            }
-        }
+            Report::Down => DisconnectReason::Closed,
+            Report::TimedOut => DisconnectReason::TimedOut,
+        };
+        self.failures.connection_ended(now, now - self.up_since(now), reason);
+        Some(self.disconnect(now, node, reason))
     }
 
-    /// The connection has ended. Returns what the log should say.
     pub(super) fn disconnect(
         &mut self,
         now: Time,
         node: &NodeName,
         reason: DisconnectReason,
-    ) -> Option<Event> {
-        self.state = State::Idle { is_lost: true };
+    ) -> Event {
+        (self.state, self.lost_at) = (State::Idle, Some(now));
         let reason = if self.is_leaving() { DisconnectReason::Left } else { reason };
-        let may_log = !self.failures.is_flapping() || self.lines.take(now);
-        (may_log && self.log(Logged::Disconnected))
-            .then(|| Event::PeerDisconnected { node: node.clone(), reason })
+        Event::PeerDisconnected { node: node.clone(), reason }
     }
 
-    /// Returns whether this is news.
-    fn log(&mut self, logged: Logged) -> bool {
-        std::mem::replace(&mut self.logged, logged) != logged
-    }
-
-    /// What is wrong with the connection now, and since when.
-    pub(super) fn connection_problem(&self, now: Time) -> Option<(Problem, Time)> {
-        self.failures.problem(self.heard_at, now - self.up_since().unwrap_or(now))
+    /// When its connection began; `now` if it has none.
+    fn up_since(&self, now: Time) -> Time {
+        if let State::Up { since, .. } = self.state { since } else { now }
     }
 }

@@ -14,7 +14,11 @@ const REPORTED: usize = 32;
 impl Peers {
     pub(crate) fn readiness(&self, now: Time, secrets: usize) -> Readiness {
         let mut readiness = Readiness { unsigned: 0, signed: vec![0; secrets] };
-        self.table.values().for_each(|peer| peer.count_in(&mut readiness, now));
+        for peer in self.table.values().filter(|peer| now <= peer.heard_at + DAY) {
+            let place = peer.secret_index.filter(|_| peer.form.is_signed());
+            let count = place.and_then(|place| readiness.signed.get_mut(place));
+            *count.unwrap_or(&mut readiness.unsigned) += 1;
+        }
         readiness
     }
 
@@ -31,14 +35,11 @@ impl Peers {
         &self,
         now: Time,
         recent: Duration,
-        secrets: usize,
         interface: impl Fn(u32) -> Option<String>,
     ) -> Census {
         let states = PeerState::NAMES.iter().map(|name| (*name, 0)).collect();
-        let readiness = Readiness { unsigned: 0, signed: vec![0; secrets] };
-        let mut census = Census { states, readiness, ..Census::default() };
+        let mut census = Census { states, ..Census::default() };
         for (node, peer) in &self.table {
-            peer.count_in(&mut census.readiness, now);
             let state = peer.public_state(now).name();
             if let Some((_, count)) = census.states.iter_mut().find(|(name, _)| *name == state) {
                 *count += 1;
@@ -67,12 +68,6 @@ impl Peers {
 }
 
 impl Peer {
-    fn count_in(&self, readiness: &mut Readiness, now: Time) {
-        let place = self.secret_index.filter(|_| self.form.is_signed());
-        let count = place.and_then(|place| readiness.signed.get_mut(place));
-        *count.unwrap_or(&mut readiness.unsigned) += usize::from(now <= self.heard_at + DAY);
-    }
-
     /// Its problems. Those of the connection come with their beginning.
     fn problems(&self, now: Time, recent: Duration) -> Vec<(Problem, Time)> {
         if now - self.heard_at > recent {
@@ -97,12 +92,12 @@ impl Peer {
             _ if self.is_leaving() => PeerState::Left,
             State::Up { .. } => PeerState::Connected,
             State::Dialling => PeerState::Announced,
-            _ if self.failures.attempts() > 0 || self.failures.is_flapping() => {
-                let (remaining, failures) = (self.failures.retry_at - now, self.failures.count());
+            _ if self.failures.is_unreachable() || self.failures.is_flapping() => {
+                let (remaining, failures) = (self.failures.retry_at() - now, self.failures.count());
                 PeerState::BackingOff { remaining, failures }
             }
-            State::Queued { .. } => PeerState::Waiting,
-            State::Idle { .. } => PeerState::Down,
+            State::Queued(_) => PeerState::Waiting,
+            State::Idle => PeerState::Down,
         }
     }
 
@@ -124,7 +119,7 @@ impl Peer {
             loss: link.map(|link| link.loss()),
             total: link.map(|link| link.total),
             clock_off_ms: link.map(|link| link.off_ms),
-            is_unreachable: self.failures.attempts() > 0,
+            is_unreachable: self.failures.is_unreachable(),
             shared_ago: self.window.shared_at.map(|at| now - at),
         }
     }

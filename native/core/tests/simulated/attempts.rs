@@ -1,15 +1,25 @@
 //! In which order, and how often, a node connects to the peers that it hears.
 
-use std::{cmp::Reverse, collections::BinaryHeap, net::IpAddr, time::Duration};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet, BinaryHeap},
+    net::IpAddr,
+    time::Duration,
+};
 
 use native_gossip_core::{
     Config, Engine, NodeName, Report, Time,
     budget::ATTEMPTS_AT_ONCE,
     packet::{self, Keyring},
+    status::PeerState,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
-use crate::simulation::{millis, secs};
+use crate::simulation::{
+    GROUP,
+    machine::{Machine, at, name},
+    millis, secs, signing,
+};
 
 /// The longest gap between two heartbeats of a peer.
 const GAP: Duration = secs(5);
@@ -222,4 +232,67 @@ fn a_full_table_takes_in_a_new_peer_in_place_of_one_that_fell_silent() {
     // The others are gone.
     crowd.queue.retain(|Reverse((_, happening))| *happening == Happening::Heartbeat(16));
     crowd.connect_all(secs(180));
+}
+
+/// Nor is one announced twice.
+#[test]
+fn no_order_of_heartbeats_and_reports_leaves_a_peer_stuck() {
+    for seed in 0..400 {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let base = if seed % 2 == 0 { signing() } else { Config::default() };
+        let config = Config { refresh_interval: (seed % 4 < 2).then_some(secs(5)), ..base };
+        let names: Vec<_> = (0..4).map(|n| name(&format!("p{n}@h"))).collect();
+        let start = |n: usize, now: Duration, rng: &mut StdRng| {
+            let mut engine = Engine::new(config.clone(), StdRng::seed_from_u64(rng.random()));
+            engine.set_identity(Time::after(now), Some(names[n].clone()));
+            engine
+        };
+        let mut me = Machine::new("me@h", config.clone(), &[(2, "10.0.0.1")]);
+        let mut peers: Vec<_> = (0..4).map(|n| start(n, secs(0), &mut rng)).collect();
+        let (mut in_flight, mut muted) = (BTreeMap::new(), BTreeSet::new());
+        for step in 0..6000 {
+            let is_calm = step >= 5000;
+            me.now += millis(100);
+            let (now, n) = (at(me.now), rng.random_range(0..4));
+            match if is_calm { 99 } else { rng.random_range(0..200) } {
+                0 => peers[n] = start(n, me.now, &mut rng),
+                1 => peers[n].drain(now.time),
+                2 if !muted.remove(&n) => drop(muted.insert(n)),
+                kind @ 3..30 => {
+                    use Report::*;
+                    let report = [Connected, Watched, Unreachable, Down, TimedOut][kind % 5];
+                    me.node.report(now, &names[n], report);
+                    in_flight.remove(&names[n]);
+                }
+                _ => {}
+            }
+            if step == 5000 {
+                muted.clear();
+                peers = (0..4).map(|n| start(n, me.now, &mut rng)).collect();
+            }
+            me.node.advance(now, &mut me.wire);
+            for (n, peer) in peers.iter_mut().enumerate() {
+                if let Some(packet) = peer.heartbeat(now).filter(|_| !muted.contains(&n)) {
+                    me.hear("10.0.0.2", GROUP, &packet);
+                }
+            }
+            while let Some(node) = me.node.next_announcement(now) {
+                assert!(in_flight.insert(node, me.now).is_none(), "twice: seed {seed}, {step}");
+            }
+            // Elixir ends an attempt after 28 s.
+            in_flight.retain(|node, began| {
+                let ends = is_calm || me.now - *began > secs(28);
+                if ends {
+                    me.node.report(
+                        now,
+                        node,
+                        if is_calm { Report::Watched } else { Report::Unreachable },
+                    );
+                }
+                !ends
+            });
+        }
+        let states: Vec<_> = me.node.peers(at(me.now)).into_iter().map(|p| p.state).collect();
+        assert_eq!(states, [const { PeerState::Connected }; 4], "seed {seed}");
+    }
 }

@@ -78,9 +78,9 @@ fn two_halves_of_a_split_network_meet_soon_after_it_is_healed() {
         cluster.split(|_| 0);
         cluster.wait_for("all nodes have met", secs(5), have_met)
     };
-    let mut times: Vec<Duration> = (0..40).map(meet).collect();
+    let mut times: Vec<Duration> = (0..200).map(meet).collect();
     times.sort();
-    assert!(times[20] < millis(500), "the median of {times:?}");
+    assert!(times[100] < millis(500), "the median of {times:?}");
 }
 
 #[test]

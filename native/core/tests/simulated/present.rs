@@ -114,7 +114,7 @@ fn a_node_that_broadcasts_and_hears_nothing_has_a_fault() {
     let mut cluster = Cluster::on(vec![plan; 2], &required(), 1);
     let is_deaf = |cluster: &Cluster| {
         let faults = cluster.beams[0].node.status(cluster.moment(0)).faults;
-        faults.iter().any(|lasting| matches!(lasting.fault, Fault::NoEcho { .. }))
+        faults.iter().any(|lasting| matches!(lasting.fault, Fault::Deaf { .. }))
     };
     cluster.split(|host| host);
     cluster.wait_for("it is deaf", secs(5), is_deaf);

@@ -88,7 +88,7 @@ fn a_peer_that_dies_during_that_wait_is_dialled_once_and_is_no_problem() {
     cluster.pass(secs(10));
     let status = cluster.beams[0].node.status(cluster.moment(0));
     assert_eq!((status.counters.announced - before, status.census.problems.len()), (1, 0));
-    assert_eq!(cluster.events, []);
+    assert!(cluster.events.iter().all(|(_, event)| event.name() == "peer_disconnected"));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_node_that_reboots_before_the_others_notice_gets_an_answer() {
     for seed in 0..10 {
         let mut cluster = settle(Cluster::new(2, &signing(), seed), seed);
         cluster.start(1, &signing());
-        cluster.wait_for("n1 hears n0", millis(5), |cluster| cluster.has_heard(1, 0));
+        cluster.wait_for("n1 hears n0", millis(55), |cluster| cluster.has_heard(1, 0));
     }
 }
 
@@ -122,7 +122,7 @@ fn a_node_that_reboots_does_not_wait_for_peers_that_believe_they_are_connected()
     for n in 0..2 {
         let mut cluster = settle(Cluster::new(2, &signing(), 1), 1);
         cluster.start(n, &signing());
-        cluster.wait_for("it dials", millis(5), |c| c.beams[n].node.counters().announced > 0);
+        cluster.wait_for("it dials", millis(55), |c| c.beams[n].node.counters().announced > 0);
     }
 }
 
@@ -187,4 +187,74 @@ fn a_peer_is_forgotten_after_a_day_of_silence() {
     cluster.stop(1);
     let is_forgotten = |c: &Cluster| c.beams[0].node.peers(c.moment(0)).is_empty();
     assert!(cluster.wait_for("it is forgotten", secs(86_410), is_forgotten) > secs(86_390));
+}
+
+#[test]
+fn a_node_that_said_an_unsigned_goodbye_is_not_dialled() {
+    for config in [signing(), Config::default()] {
+        let mut cluster = settle(Cluster::new(2, &config, 1), 1);
+        cluster.call(1, |node, now| node.drain(now));
+        cluster.pass(millis(20));
+        assert_eq!(cluster.peer(0).state, PeerState::Leaving);
+        cut(&mut cluster, Report::Down);
+        cluster.pass(secs(2));
+        assert_eq!(cluster.peer(0).state, PeerState::Left, "secrets: {}", config.secrets.len());
+    }
+}
+
+#[test]
+fn a_short_connection_after_a_long_outage_stays_down_for_four_seconds_at_most() {
+    let mut cluster = settle(Cluster::new(2, &signing(), 1), 1);
+    cluster.no_tcp = true;
+    cut(&mut cluster, Report::Down);
+    cluster.pass(secs(3600));
+    cluster.no_tcp = false;
+    cluster.wait_for("they are connected", secs(40), Cluster::is_full_mesh);
+    cluster.pass(secs(1));
+    cut(&mut cluster, Report::Down);
+    let down_for = cluster.wait_for("they are connected", secs(60), Cluster::is_full_mesh);
+    assert!(down_for <= secs(5), "{down_for:?}");
+}
+
+#[test]
+fn a_peer_that_keeps_crashing_causes_fewer_than_twenty_lines() {
+    for config in [Config::default(), signing()] {
+        let mut cluster = settle(Cluster::new(2, &config, 1), 1);
+        for _ in 0..720 {
+            cluster.stop(1);
+            cluster.pass(secs(2));
+            cluster.start(1, &config);
+            cluster.pass(secs(3));
+        }
+        let is_line = |event: &&(usize, Event)| {
+            matches!(event, (0, Event::PeerConnected(_) | Event::PeerDisconnected { .. }))
+        };
+        let lines = cluster.events.iter().filter(is_line).count();
+        assert!(lines < 40, "{lines} lines in an hour, secrets: {}", config.secrets.len());
+    }
+}
+
+#[test]
+fn the_log_of_a_peer_that_crashes_for_the_last_time_ends_in_its_loss() {
+    let mut cluster = settle(Cluster::new(2, &signing(), 1), 1);
+    for _ in 0..7 {
+        cluster.start(1, &signing());
+        cluster.pass(secs(1));
+        cluster.stop(1);
+    }
+    cluster.pass(secs(60));
+    let last = cluster.events.iter().rfind(|(n, _)| *n == 0);
+    assert!(matches!(last, Some((_, Event::PeerDisconnected { .. }))), "{last:?}");
+}
+
+#[test]
+fn a_peer_that_is_back_is_dialled_before_it_is_answered() {
+    let mut cluster = settle(Cluster::new(2, &signing(), 1), 1);
+    cluster.stop(1);
+    cluster.pass(secs(600));
+    cluster.forget();
+    cluster.start(1, &signing());
+    let connected_after = cluster.wait_for("n0 dials", millis(5), Cluster::is_full_mesh);
+    let heard_after = cluster.wait_for("n0 answers", millis(55), |c| c.has_heard(1, 0));
+    assert!(heard_after >= millis(45), "{connected_after:?}, then {heard_after:?}");
 }

@@ -3,11 +3,16 @@
 use std::time::Duration;
 
 use native_gossip_core::{
-    Authentication, Config, Engine, Event, NodeName, Now, Received, Refusal, Secret, Time, WallTime,
+    Authentication, Config, Engine, Event, NodeName, Now, Received, Refusal, Report, Secret, Time,
+    WallTime,
 };
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
-use crate::simulation::{required, signing};
+use crate::simulation::{
+    GROUP,
+    machine::{Machine, at, name},
+    required, secs, signing,
+};
 
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
@@ -114,7 +119,7 @@ fn delaying_each_heartbeat_a_little_more_gains_two_minutes_at_most() {
 
 /// Such a node is accepted because it echoes us, and a recording still has the echo.
 #[test]
-fn recordings_of_a_node_with_a_wrong_clock_are_refused_after_ten_minutes() {
+fn recordings_of_a_node_with_a_wrong_clock_are_refused_after_a_minute() {
     let mut me = Node::start("me@host", 0, 0);
     let mut recorded = Vec::new();
     // More incarnations than are remembered.
@@ -127,7 +132,7 @@ fn recordings_of_a_node_with_a_wrong_clock_are_refused_after_ten_minutes() {
             recorded.extend(sent);
         }
     }
-    for at in (11 * MINUTE..2 * HOUR).step_by(777_777).chain([30 * DAY]) {
+    for at in (7 * MINUTE + 1..2 * HOUR).step_by(777_777).chain([30 * DAY]) {
         me.heartbeats(at);
         assert!(recorded.iter().step_by(5).all(|sent| !me.accepts(at, sent)), "at {at}");
     }
@@ -218,7 +223,7 @@ fn blocks_of_sealed_heartbeats_can_not_be_spliced_into_an_invented_name() {
         let packet = peer.heartbeat(due.into()).expect("it is due");
         let (blocks, _) = packet.as_chunks::<16>();
         known.push((blocks[1], xor(&blocks[0], &first)));
-        if known.len() % 100 != 0 {
+        if !known.len().is_multiple_of(100) {
             continue;
         }
         let pair = |fits: &dyn Fn(&Block) -> bool| {
@@ -251,4 +256,26 @@ fn blocks_of_sealed_heartbeats_can_not_be_spliced_into_an_invented_name() {
     assert_eq!(receive(required()).1, None);
     let (received, dialled) = receive(signing());
     assert_eq!(dialled, None, "{received:?} after {} recorded heartbeats", known.len());
+}
+
+#[test]
+fn a_withheld_heartbeat_of_a_node_with_a_right_clock_is_refused_after_two_minutes() {
+    let mut peer = Machine::new("peer@there", required(), &[(2, "10.0.0.2")]);
+    let mut before = Machine::new("me@here", required(), &[(2, "10.0.0.1")]);
+    peer.hear("10.0.0.1", GROUP, &before.next_heartbeat());
+    peer.node.report(at(peer.now), &name("me@here"), Report::Watched);
+    // We reboot unnoticed, so the peer echoes us.
+    let mut me = Machine::new("em@here", required(), &[(2, "10.0.0.1")]);
+    me.node.set_identity(at(secs(0)), Some(name("me@here")));
+    peer.hear("10.0.0.1", GROUP, &me.next_heartbeat());
+    let delay = secs(540);
+    me.pass(delay);
+    let mut accepted = 0;
+    while peer.now < secs(3600) {
+        let packet = peer.next_heartbeat();
+        me.pass((peer.now + delay).saturating_sub(me.now));
+        accepted +=
+            usize::from(matches!(me.hear("10.0.0.2", GROUP, &packet), Some(Received::Peer(_))));
+    }
+    assert_eq!(accepted, 0, "heartbeats that were nine minutes old");
 }

@@ -143,7 +143,7 @@ impl History {
         let heartbeat = self.engine.heartbeat(self.now());
         assert_eq!(heartbeat.is_some(), is_due);
         if let Some(packet) = heartbeat {
-            assert_eq!(self.hear(&packet), Received::Echo, "our own heartbeat returns");
+            assert_eq!(self.hear(&packet), Received::Own, "our own heartbeat returns");
             self.packets.push(packet);
         }
     }
@@ -252,7 +252,7 @@ impl History {
         assert_eq!(counters.received, self.received);
         assert_eq!(
             counters.received,
-            counters.accepted + counters.copied + counters.echoed + refused
+            counters.accepted + counters.copied + counters.returned + refused
         );
         let deadline = self.engine.deadline();
         assert_eq!(deadline.is_some(), self.is_alive);

@@ -24,8 +24,10 @@ pub fn packet(input: &[u8]) {
 
 fn listing(listed: &[u8]) {
     let source = [10, 0, 0, 1];
-    if let Some([ipv4, _]) = addresses::dialable(listed, source.into()) {
-        assert_eq!(ipv4, Some(source.into()));
+    let mut proven = Vec::new();
+    addresses::add_proven(&mut proven, listed, source.into());
+    if let Some(first) = proven.first() {
+        assert_eq!(*first, std::net::IpAddr::from(source));
         assert!(listed.windows(4).any(|octets| octets == source), "the source isn't listed");
     }
     let config = Config { secrets: vec![Secret(SECRET.to_vec())], ..Config::default() };
@@ -50,7 +52,8 @@ pub fn sealed(input: &[u8]) {
     let cipher = Aes256::new(&Sha256::digest(SECRET));
     let encryptor = cbc::Encryptor::inner_iv_init(&cipher, &IV.into());
     let mut datagram = [IV.to_vec(), encryptor.encrypt_padded_vec::<Pkcs7>(plaintext)].concat();
-    if let Some(node) = judge(&[], plaintext) {
+    // Further keys, whose number ends at byte 16, need a signature once they are sealed.
+    if let Some(node) = judge(&[], plaintext).filter(|_| plaintext[13..17] == [0, 0, 0, 1]) {
         assert_eq!(judge(&secrets, &datagram), Some(node), "sealing changes what a packet says");
     }
     let bit = usize::from(u16::from_be_bytes([*high, *low])) % (datagram.len() * 8);

@@ -10,7 +10,7 @@
 //! - `Headers`: what receiving needs on the same thread
 //! - `monitor_interfaces(group, poller)`: watches an `InterfaceMonitor` that reports changes, if the system can
 //! - `route(target)` and `interface_index(name)`: the index of an interface, if the system says
-//! - `prepare_for_seeds(socket, group)` and `next_error(socket)`: which packets didn't arrive, if the system reports it
+//! - `prepare_for_calls(socket, group)` and `next_error(socket)`: which packets didn't arrive, if the system reports it
 
 use std::{io, net::IpAddr};
 
@@ -24,7 +24,7 @@ mod system;
 
 pub(crate) use system::{
     Headers, InterfaceMonitor, Receiver, interface_index, is_membership_limit, monitor_interfaces,
-    next_error, prepare, prepare_for_seeds, route, send_by,
+    next_error, prepare, prepare_for_calls, route, send_by,
 };
 
 /// One more byte than the longest valid datagram, to recognize longer ones.
@@ -92,6 +92,8 @@ mod tests {
             multicast_addr: [233, 252, 1, 36].into(),
             multicast_ttl: 1,
             broadcast_only: false,
+            broadcast_fallback: false,
+            warn_interfaces: true,
             receive_limit: 1,
         };
         let socket = socket::open(&config).expect("a free port");

@@ -18,7 +18,7 @@ const LONGEST: usize = 1 << 16;
 
 pub(crate) fn prepare(_socket: &Socket, _group: IpAddr) {}
 
-pub(crate) fn prepare_for_seeds(_socket: &Socket, _group: IpAddr) {}
+pub(crate) fn prepare_for_calls(_socket: &Socket, _group: IpAddr) {}
 
 pub(crate) fn next_error(_socket: &std::net::UdpSocket) -> Option<(SocketAddr, io::Error)> {
     None

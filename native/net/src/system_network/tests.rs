@@ -19,15 +19,17 @@ fn network(loopback: IpAddr) -> SystemNetwork {
         multicast_addr: group,
         multicast_ttl: 1,
         broadcast_only: false,
+        broadcast_fallback: false,
+        warn_interfaces: true,
         receive_limit: 1,
     };
     SystemNetwork::new(config, Poller::new().expect("a poller"))
 }
 
-fn seed_error(network: &mut SystemNetwork) -> (SocketAddr, SystemError) {
+fn call_error(network: &mut SystemNetwork) -> (SocketAddr, SystemError) {
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
-        if let Some(error) = network.seed_error() {
+        if let Some(error) = network.call_error() {
             return error;
         }
         assert!(Instant::now() < deadline, "the system has reported nothing");
@@ -44,16 +46,16 @@ fn an_error_names_the_seed_that_is_not_reached_and_prevents_no_heartbeat_to_othe
         let closed = address(&UdpSocket::bind((loopback, 0)).expect("a socket"));
         let listener = UdpSocket::bind((loopback, 0)).expect("a socket");
         for _ in 0..10 {
-            network.send_to_seed(b"lost", closed).expect("sent");
-            network.send_to_seed(b"heartbeat", address(&listener)).expect("sent");
+            network.call(b"lost", closed).expect("sent");
+            network.call(b"heartbeat", address(&listener)).expect("sent");
             listener.recv(&mut [0; 16]).expect("received");
         }
         for _ in 0..10 {
-            let (address, error) = seed_error(&mut network);
+            let (address, error) = call_error(&mut network);
             assert_eq!(address, closed);
             let refused = nix::errno::Errno::ECONNREFUSED as i32;
             assert_eq!(error.code, Some(refused));
         }
-        assert!(network.seed_error().is_none());
+        assert!(network.call_error().is_none());
     }
 }

@@ -119,7 +119,7 @@ impl Node {
     }
 
     pub(crate) fn wait_for_echo(&self) {
-        self.wait_for_count("echo", |counters| counters.echoed);
+        self.wait_for_count("echo", |counters| counters.returned);
     }
 
     pub(crate) fn wait_for_count(&self, what: &str, count: impl Fn(&Counters) -> u64) {
@@ -157,6 +157,8 @@ pub(crate) fn multicast() -> NetworkConfig {
         multicast_addr: Ipv4Addr::new(233, 252, 1, 32).into(),
         multicast_ttl: 1,
         broadcast_only: false,
+        broadcast_fallback: false,
+        warn_interfaces: true,
         receive_limit: 200_000,
     }
 }

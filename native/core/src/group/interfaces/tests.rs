@@ -13,7 +13,12 @@ fn found(of: &[(&str, &str)]) -> Vec<ScannedAddress> {
         let index = of.iter().position(|(other, _)| plain(other) == name).expect("itself");
         let index = u32::try_from(index).expect("few") + 1;
         let interface = InterfaceAddress { name, index, address: address(text) };
-        ScannedAddress { interface, is_up: !given.starts_with('!'), is_point_to_point: false }
+        ScannedAddress {
+            interface,
+            is_up: !given.starts_with('!'),
+            prefix_len: 24,
+            is_point_to_point: false,
+        }
     };
     of.iter().map(one).collect()
 }

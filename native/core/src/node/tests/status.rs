@@ -176,14 +176,14 @@ fn a_membership_tells_when_it_had_its_echo_and_when_others_were_heard() {
     let mut host = alive();
     let membership = |host: &Host, now| host.node.status(now).memberships.remove(0);
     let before = membership(&host, secs(1));
-    assert!(before.is_joined && before.echoed_ago.is_none() && before.heard_ago.is_none());
+    assert!(before.is_joined && before.returned_ago.is_none() && before.heard_ago.is_none());
     assert_eq!((before.name.as_deref(), before.index), (Some("eth0"), Some(2)));
     host.receive(secs(2), &from(1), "me@host");
     host.receive(secs(3), &from(9), "peer@host");
     let after = membership(&host, secs(5));
-    assert_eq!(after.echoed_ago, Some(Duration::from_secs(3)));
+    assert_eq!(after.returned_ago, Some(Duration::from_secs(3)));
     assert_eq!(after.heard_ago, Some(Duration::from_secs(2)));
-    assert_eq!(host.node.status(secs(5)).echoed_ago, Some(Duration::from_secs(3)));
+    assert_eq!(host.node.status(secs(5)).returned_ago, Some(Duration::from_secs(3)));
 }
 
 #[test]
@@ -204,11 +204,11 @@ fn an_interface_that_is_not_joined_is_a_membership_with_the_fault_that_keeps_it(
     let missing = Fault::InterfaceMissing { group, wanted: wanted[1].clone(), reason };
     let told = status.memberships.iter().map(|m| (m.name.as_deref(), m.address));
     let expected =
-        [(Some("eth0"), Some(eth0().address)), (None, Some(address)), (Some("eth9"), None)];
+        [(Some("eth0"), Some(eth0().address)), (Some("eth9"), None), (None, Some(address))];
     assert!(told.eq(expected), "{:?}", status.memberships);
     assert!(status.memberships.iter().all(|membership| !membership.is_joined));
     assert_eq!(status.memberships[0].faults, [join]);
-    assert_eq!(status.memberships[2].faults, [missing]);
+    assert_eq!(status.memberships[1].faults, [missing]);
     assert_eq!(status.faults.len(), 3);
     assert!(status.faults.iter().all(|lasting| lasting.since == Duration::from_secs(4)));
 }
@@ -240,7 +240,7 @@ fn a_heartbeat_that_cannot_be_sent_is_counted_and_a_fault_until_one_is() {
     pass(&mut host, 20..40);
     let status = host.node.status(secs(40));
     // Of what is sent nothing comes back here.
-    assert!(matches!(status.memberships[0].faults.as_slice(), [Fault::NoEcho { .. }]));
+    assert!(matches!(status.memberships[0].faults.as_slice(), [Fault::Deaf { .. }]));
     assert!(status.send_failures < status.counters.sent);
 }
 
@@ -268,7 +268,7 @@ fn with_broadcasts_alone_there_is_no_membership_and_an_echo_counts() {
     host.receive(secs(1), &meta, "me@host");
     let status = host.node.status(secs(2));
     assert!(status.socket.is_broadcast && status.memberships.is_empty());
-    assert_eq!(status.echoed_ago, Some(Duration::from_secs(1)));
+    assert_eq!(status.returned_ago, Some(Duration::from_secs(1)));
 }
 
 #[test]

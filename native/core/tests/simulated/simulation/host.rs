@@ -11,7 +11,7 @@ use native_gossip_core::{
     event::{SocketStep, SystemError},
 };
 
-use super::{GROUP, Plan, address};
+use super::{CALL_PORT, GROUP, PORT, Plan, address};
 
 /// The places of a host's interfaces.
 pub(crate) const LO: usize = 0;
@@ -52,6 +52,7 @@ pub(crate) struct Interface {
     members: usize,
     /// Whether the switch forwards the group to this interface.
     pub(crate) is_known_to_switch: bool,
+    pub(crate) gets_no_multicast: bool,
     /// The network delivers nothing, but our own heartbeats return.
     pub(crate) is_deaf: bool,
     /// A firewall drops every incoming packet, even our own.
@@ -84,6 +85,7 @@ impl Host {
             is_up: true,
             members: 0,
             is_known_to_switch: false,
+            gets_no_multicast: false,
             is_deaf: false,
             is_firewalled: false,
         };
@@ -120,7 +122,7 @@ impl Host {
     pub(crate) fn renumber(&mut self, slot: usize) {
         let interface = &mut self.interfaces[slot];
         if let IpAddr::V4(address) = &mut interface.address.address {
-            *address = Ipv4Addr::from_bits(address.to_bits() ^ 0x80_0000);
+            *address = Ipv4Addr::from_bits(address.to_bits() ^ 0x8000);
         }
         self.changes += 1;
     }
@@ -159,6 +161,12 @@ impl Host {
         (interface.exists && interface.is_up).then_some(interface)
     }
 
+    /// The place of the interface that is in this address's LAN, or else has the route.
+    pub(super) fn towards(&self, target: IpAddr) -> Option<usize> {
+        let is_near = |i: &Interface| i.exists && i.is_up && i.broadcast() == broadcast(target);
+        self.interfaces.iter().position(is_near).or(self.routed().and(self.route))
+    }
+
     fn answer(&self, call: Call) -> Result<(), SystemError> {
         if self.refuses.contains(&call) { Err(refused()) } else { Ok(()) }
     }
@@ -166,6 +174,18 @@ impl Host {
     fn slot(&self, index: u32) -> Option<usize> {
         self.interfaces.iter().position(|i| i.exists && i.address.index == index)
     }
+}
+
+impl Interface {
+    pub(super) fn broadcast(&self) -> IpAddr {
+        broadcast(self.address.address)
+    }
+}
+
+/// The broadcast address of the LAN that has this address.
+fn broadcast(address: IpAddr) -> IpAddr {
+    let IpAddr::V4(address) = address else { return address };
+    Ipv4Addr::from_bits(address.to_bits() | 0xffff).into()
 }
 
 /// How the system refuses a call.
@@ -222,6 +242,7 @@ pub(super) struct Port<'a> {
 pub(super) struct Sent {
     /// The interface by which it goes to the group.
     pub(super) by: Option<usize>,
+    pub(super) port: u16,
     pub(super) target: SocketAddr,
     pub(super) datagram: Rc<[u8]>,
 }
@@ -243,6 +264,7 @@ impl Network for Port<'_> {
         let existing = self.host.interfaces.iter().filter(|interface| interface.exists);
         let scanned = |i: &Interface| ScannedAddress {
             interface: i.address.clone(),
+            prefix_len: 16,
             is_up: i.is_up,
             is_point_to_point: false,
         };
@@ -258,8 +280,8 @@ impl Network for Port<'_> {
         }
     }
 
-    fn is_own_address(&mut self, source: SocketAddr) -> bool {
-        self.host.interfaces.iter().any(|interface| interface.address.address == source.ip())
+    fn source_for(&mut self, target: SocketAddr) -> Option<IpAddr> {
+        Some(self.host.interfaces[self.host.towards(target.ip())?].address.address)
     }
 
     fn route(&mut self, _: SocketAddrV4) -> Result<Option<u32>, SystemError> {
@@ -295,14 +317,20 @@ impl Network for Port<'_> {
         let can_send = |i: &Interface| i.exists && i.is_up && i.address == *interface;
         let by = self.host.interfaces.iter().position(can_send);
         by.ok_or_else(refused)?;
-        self.sent.push(Sent { by, target, datagram: packet.into() });
+        self.sent.push(Sent { by, port: PORT, target, datagram: packet.into() });
         Ok(())
     }
 
     fn send_to(&mut self, packet: &[u8], target: SocketAddr) -> Result<(), SystemError> {
         assert!(self.socket.is_open);
         self.host.answer(Call::Send)?;
-        self.sent.push(Sent { by: None, target, datagram: packet.into() });
+        self.sent.push(Sent { by: None, port: PORT, target, datagram: packet.into() });
+        Ok(())
+    }
+
+    fn call(&mut self, packet: &[u8], target: SocketAddr) -> Result<(), SystemError> {
+        self.host.answer(Call::Send)?;
+        self.sent.push(Sent { by: None, port: CALL_PORT, target, datagram: packet.into() });
         Ok(())
     }
 }

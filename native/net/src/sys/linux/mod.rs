@@ -38,7 +38,7 @@ pub(crate) fn prepare(socket: &Socket, group: IpAddr) {
 }
 
 /// Queues ICMP errors for [`next_error`], and those of this host about neighbours that don't answer ARP.
-pub(crate) fn prepare_for_seeds(socket: &Socket, group: IpAddr) {
+pub(crate) fn prepare_for_calls(socket: &Socket, group: IpAddr) {
     let _ = match group {
         IpAddr::V4(_) => setsockopt(socket, sockopt::Ipv4RecvErr, &true),
         IpAddr::V6(_) => setsockopt(socket, sockopt::Ipv6RecvErr, &true),

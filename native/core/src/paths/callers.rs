@@ -1,0 +1,52 @@
+//! The hosts that reach us outside the group, and are answered the same way.
+
+use std::net::IpAddr;
+
+use crate::{NodeName, Time, pace::Silence};
+
+/// As many as a node may have seeds.
+const MAX_CALLERS: usize = 256;
+
+#[derive(Clone)]
+pub(super) struct Caller {
+    /// The host, or the broadcast address of its subnet.
+    pub(super) address: IpAddr,
+    pub(super) is_fallback: bool,
+    pub(super) node: Option<NodeName>,
+    pub(super) heard_at: Time,
+    /// Whether it gets every heartbeat until it falls silent. Otherwise it gets one for each call, so that a forged
+    /// source can't multiply its packets.
+    pub(super) is_lasting: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Callers(Vec<Caller>);
+
+impl Callers {
+    /// Each node and each address has one entry at most.
+    pub(super) fn add(&mut self, caller: Caller) {
+        self.forget(caller.node.as_ref());
+        let is_alike =
+            |c: &Caller| (c.address, c.is_fallback) == (caller.address, caller.is_fallback);
+        self.0.retain(|known| !is_alike(known) || known.is_lasting && !caller.is_lasting);
+        if !self.0.iter().any(is_alike) && self.0.len() < MAX_CALLERS {
+            self.0.push(caller);
+        }
+    }
+
+    pub(super) fn forget(&mut self, node: Option<&NodeName>) {
+        self.0.retain(|caller| node.is_none() || caller.node.as_ref() != node);
+    }
+
+    /// Returns those that get the next heartbeat.
+    pub(super) fn due(&mut self, now: Time, silence: Silence) -> Vec<Caller> {
+        self.0.retain(|caller| now - caller.heard_at <= silence.silent);
+        let due = self.0.clone();
+        self.0.retain(|caller| caller.is_lasting);
+        due
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Caller> {
+        self.0.iter()
+    }
+}
