@@ -30,7 +30,7 @@ defmodule NativeGossip do
       {NativeGossip, cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")}
 
   Takes `:topology` (default: `:lan`), the options of `NativeGossip.Strategy`, and libcluster's `:connect` and
-  `:list_nodes`. With a secret, it defaults to `authentication: :required` and `resolve: true`. With `nil`, it only finds
+  `:list_nodes`. With a secret, it has [its own defaults](configuration.md#the-child). With `nil`, it only finds
   nodes on this machine, whatever the other options say, and `:cluster` defaults to the application's name.
   """
   @spec start_link(keyword) :: Supervisor.on_start()

@@ -106,6 +106,8 @@ defmodule NativeGossip.OptionsTest do
     receive_limit: [0, 1_000_001, :infinity],
     probe: [nil, "", 0],
     warn_unnamed: [nil],
+    warn_interfaces: [nil],
+    broadcast_fallback: [nil, 2],
     resolve: [nil, "maybe"]
   ]
 

@@ -58,7 +58,7 @@ defmodule NativeGossip.Native do
   def peers(_loop), do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  Where a peer has lately proved to be; nil if it wasn't heard.
+  Where a peer has proved to be; nil unless it is heard.
   """
   @spec dialable(t, name :: String.t()) :: [:inet.ip_address()] | nil
   def dialable(_loop, _name), do: :erlang.nif_error(:not_loaded)

@@ -41,6 +41,11 @@ defmodule NativeGossip.Options do
       default: false,
       doc: "send to a broadcast address, and join no group"
     ],
+    broadcast_fallback: [
+      type: {:one_of, [true, false]},
+      default: false,
+      doc: "also broadcast on IPv4 interfaces on which multicast doesn't seem to work"
+    ],
     secret: [
       # Each packet may have to be tried with every secret.
       type: {:list, :secret, 8},
@@ -113,6 +118,13 @@ defmodule NativeGossip.Options do
       default: true,
       doc: "warn if this node gets no name; `false` for the child `NativeGossip`"
     ],
+    warn_interfaces: [
+      type: {:one_of, [true, false]},
+      default: true,
+      doc:
+        "warn about an interface that can't be used, although another one works. Always off with IPv6 or " <>
+          "`broadcast_fallback`, and always on for interfaces that `multicast_if` lists"
+    ],
     probe: [
       type: {:one_of, [true, false]},
       default: true,
@@ -142,6 +154,7 @@ defmodule NativeGossip.Options do
           multicast_addr: :inet.ip_address(),
           multicast_ttl: 0..255,
           broadcast_only: boolean,
+          broadcast_fallback: boolean,
           secret: [binary],
           seal: boolean,
           authentication: :compatible | :required,
@@ -153,6 +166,7 @@ defmodule NativeGossip.Options do
           max_peers: pos_integer,
           receive_limit: pos_integer,
           warn_unnamed: boolean,
+          warn_interfaces: boolean,
           probe: boolean
         }
 
@@ -233,15 +247,19 @@ defmodule NativeGossip.Options do
   end
 
   defp complete(options, config) do
-    any_address = options.multicast_addr |> Address.family() |> Address.unspecified()
+    family = Address.family(options.multicast_addr)
     interfaces = List.wrap(options.multicast_if)
+
+    # Many interfaces have an IPv6 address without carrying multicast.
+    warn? = options.warn_interfaces and family == :inet and not options.broadcast_fallback
 
     %{
       options
-      | if_addr: if(config[:if_addr], do: options.if_addr, else: any_address),
+      | if_addr: if(config[:if_addr], do: options.if_addr, else: Address.unspecified(family)),
         multicast_if: if(:all in interfaces, do: :all, else: options.multicast_if),
         broadcast_only:
           options.broadcast_only == true or not Address.multicast?(options.multicast_addr),
+        warn_interfaces: warn? or (interfaces != [] and :all not in interfaces),
         secret: List.wrap(options.secret),
         allow: List.wrap(options.allow),
         seeds: for({host, port} <- options.seeds, do: {host, port || options.port})

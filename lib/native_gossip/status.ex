@@ -65,12 +65,16 @@ defmodule NativeGossip.Status do
           fault: fault | nil
         }
 
-  @typedoc "An interface, with the time since this node (`echo_ms`) and another host (`heard_ms`) were heard on it."
+  @typedoc """
+  An interface, with the time since the multicast of this node (`echo_ms`) and of another host (`heard_ms`) was heard on
+  it. `broadcast` is where heartbeats also go while `broadcast_fallback` is in use there.
+  """
   @type membership :: %{
           name: String.t() | nil,
           index: non_neg_integer | nil,
           address: :inet.ip_address() | nil,
           joined: boolean,
+          broadcast: :inet.ip_address() | nil,
           echo_ms: ms | nil,
           heard_ms: ms | nil,
           faults: [fault]
@@ -145,12 +149,16 @@ defmodule NativeGossip.Status do
     "#{state}, #{address(socket.address)}, #{kind} #{address(socket.target)}"
   end
 
-  defp membership(%{joined: false} = membership), do: "#{interface(membership)}: not joined"
+  defp membership(%{joined: false} = membership),
+    do: "#{interface(membership)}: not joined#{fallback(membership.broadcast)}"
 
   defp membership(membership) do
     "#{interface(membership)}: joined, own heartbeat #{heard(membership.echo_ms)}, " <>
-      "remote peers' multicast #{heard(membership.heard_ms)}"
+      "remote peers' multicast #{heard(membership.heard_ms)}#{fallback(membership.broadcast)}"
   end
+
+  defp fallback(nil), do: ""
+  defp fallback(address), do: ", using broadcast to #{address(address)}"
 
   defp heard(nil), do: "not heard"
   defp heard(ms), do: "heard #{span(ms)} ago"

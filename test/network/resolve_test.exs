@@ -7,14 +7,7 @@ defmodule NativeGossip.Network.ResolveTest do
   alias NativeGossip.Test.Network.{Filter, Host}
 
   @config [secret: "the secret of this test", authentication: :required, resolve: true]
-  @needs_flag? Version.compare(
-                 "#{Application.spec(:kernel, :vsn)}.0"
-                 |> String.split(".")
-                 |> Enum.take(3)
-                 |> Enum.join("."),
-                 "10.2.0"
-               ) == :lt
-  @flag if @needs_flag?, do: ~w(-epmd_module Elixir.NativeGossip.Epmd), else: []
+  @flag Lan.resolve_flag()
 
   defp boot(host, args),
     do: Lan.beam(%{host | address: "room#{host.number}"}, name: "app", args: args)

@@ -40,6 +40,42 @@ defmodule NativeGossip.Test.Lan do
     )
   end
 
+  @doc """
+  A node with the default name of a release, `app@roomNUMBER`, which no DNS knows. It has the flag that `resolve` needs
+  before OTP 27.2. Options as in `beam/2`.
+  """
+  @spec room(Network.Host.t(), keyword) :: Beam.t()
+  def room(host, options \\ []) do
+    {name, options} = Keyword.pop(options, :host_name, "room#{host.number}")
+    options = Keyword.update(options, :args, resolve_flag(), &(&1 ++ resolve_flag()))
+    beam(%{host | address: name}, [name: "app"] ++ options)
+  end
+
+  @spec resolve_flag :: [String.t()]
+  def resolve_flag do
+    kernel =
+      for part <- String.split("#{Application.spec(:kernel, :vsn)}", "."),
+          do: String.to_integer(part)
+
+    if kernel < [10, 2], do: ~w(-epmd_module Elixir.NativeGossip.Epmd), else: []
+  end
+
+  @doc "Starts the child `NativeGossip` in the node, with a secret and these further options."
+  @spec child(Beam.t(), keyword) :: Beam.t()
+  def child(beam, options \\ []) do
+    options = Keyword.merge([cluster: "app", secret: "the secret of this test"], options)
+    :ok = Beam.call(beam, Inside, :start_application, [[{NativeGossip, options}]])
+    beam
+  end
+
+  @doc "The status of the topology called `lan`."
+  @spec status(Beam.t()) :: NativeGossip.Status.t()
+  def status(beam), do: Beam.call(beam, NativeGossip, :status, [:lan])
+
+  @doc "The codes of the warnings in that status."
+  @spec warnings(Beam.t()) :: [atom]
+  def warnings(beam), do: for(%{level: :warning, code: code} <- status(beam).findings, do: code)
+
   @doc "Hosts with these numbers and one node on each."
   @spec beams(GenServer.server(), Enumerable.t(), keyword) :: [Beam.t()]
   def beams(network, numbers, options \\ []),

@@ -57,11 +57,10 @@ defmodule NativeGossip.Doctor.Report do
     Enum.reject(status.findings, &(&1.code == :alone or outdated?.(&1)))
   end
 
-  # As for a node: with IPv6, one interface that can send is enough, unless the user listed them.
+  # As for a node, one interface that works may be enough.
   defp needed(%{interfaces: interfaces, options: options}) do
-    sending = Enum.reject(interfaces, &match?({:unsent, _}, &1.echo))
-    any? = Address.family(options.group) == :inet6 and not is_list(options.multicast_if)
-    if any? and sending != [], do: sending, else: interfaces
+    working = Enum.filter(interfaces, &(&1.echo in [:heard, :untested]))
+    if working == [] or options.warn_interfaces, do: interfaces, else: working
   end
 
   defp of_interface(%{echo: {:unsent, posix}} = interface, target, _remote),

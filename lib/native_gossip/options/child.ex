@@ -2,8 +2,11 @@ defmodule NativeGossip.Options.Child do
   @moduledoc false
   # Turns the options of the child `NativeGossip` into libcluster's topologies.
 
+  alias NativeGossip.Options.{Address, Type}
+
   # Without a secret, these would reach other hosts or stop the start.
-  @need_secret ~w(multicast_if multicast_addr if_addr broadcast_only seeds authentication seal resolve)a
+  @need_secret ~w(multicast_if multicast_addr if_addr broadcast_only broadcast_fallback)a ++
+                 ~w(seeds authentication seal resolve)a
 
   @spec topologies(keyword) :: [{atom, keyword}, ...]
   def topologies(options) do
@@ -27,6 +30,21 @@ defmodule NativeGossip.Options.Child do
     )
   end
 
-  defp complete(config, _secret),
-    do: Keyword.merge([authentication: :required, resolve: true], config)
+  defp complete(config, _secret) do
+    # An environment variable that isn't set gives nil.
+    config = List.delete(config, {:multicast_if, nil})
+    Keyword.merge([authentication: :required, resolve: true] ++ network(config), config)
+  end
+
+  defp network(config) do
+    group = Type.clean(:address, config[:multicast_addr])
+    broadcast? = match?({:ok, {first, _, _, _}} when first not in 224..239, Address.parse(group))
+
+    # A group of its own keeps a cluster apart from others, and a TTL of 0 keeps it on its host.
+    fallback? = group == nil and config[:multicast_ttl] not in [0, "0"]
+
+    if broadcast? or Type.clean({:one_of, [true]}, config[:broadcast_only]) == true,
+      do: [],
+      else: [multicast_if: :all, broadcast_fallback: fallback?, warn_interfaces: false]
+  end
 end

@@ -1,0 +1,94 @@
+defmodule NativeGossip.Network.PathsTest do
+  @moduledoc "The child finds its peers on every network that it shares with them, with default names and no DNS."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
+  alias NativeGossip.Test.Lan
+  alias NativeGossip.Test.Network.{Filter, Interface}
+
+  @quick [heartbeat_interval: 200]
+
+  defp start(host, options \\ []), do: Lan.child(Lan.room(host), @quick ++ options)
+
+  defp broadcasts(beam), do: Map.new(Lan.status(beam).memberships, &{&1.name, &1.broadcast})
+
+  defp await_sent(beam, count),
+    do: Await.until("it has sent", fn -> Lan.status(beam).counters.sent end, &(&1 >= count))
+
+  defp add_bridges(host, count) do
+    commands =
+      for n <- 1..count,
+          command <- [
+            "link add dock#{n} up type veth peer name box#{n}",
+            "link set box#{n} up",
+            "address add 172.17.#{n}.1/24 dev dock#{n}"
+          ],
+          do: command
+
+    Namespace.ip(host.enter, commands)
+  end
+
+  test "without multicast, and without a route", %{network: network} do
+    hosts = Enum.map(1..3, &Lan.host(network, &1))
+    Enum.each(hosts, &Filter.drop_multicast/1)
+    Enum.each(hosts, &Namespace.ip(&1.enter, ["route del 224.0.0.0/4"]))
+    [one | _] = beams = Enum.map(hosts, &start/1)
+
+    Mesh.await(beams)
+    assert broadcasts(one) == %{"eth0" => {10, 77, 0, 255}}
+    assert "#{Lan.status(one)}" =~ "using broadcast to 10.77.0.255"
+    assert Enum.flat_map(beams, &Lan.lines(&1, :warning)) == []
+  end
+
+  test "on a second network, where the broadcasts then stop", %{network: network} do
+    hosts = [Lan.host(network, 1, lans: [0, 1]), Lan.host(network, 2, lans: [1])]
+    [one, _] = beams = Enum.map(hosts, &start/1)
+
+    Mesh.await(beams)
+    expected = %{"eth0" => {10, 77, 0, 255}, "eth1" => nil}
+    Await.until("only the empty network has them", fn -> broadcasts(one) end, &(&1 == expected))
+  end
+
+  test "behind 30 bridges, of which one can't send, without a warning", %{network: network} do
+    [crowded, _] = hosts = Enum.map(1..2, &Lan.host(network, &1))
+    Interface.unplug(crowded)
+    add_bridges(crowded, 30)
+    Interface.plug(crowded)
+    Filter.mute(crowded, "dock1")
+    [one, _] = beams = Enum.map(hosts, &start/1)
+
+    Mesh.await(beams)
+    await_sent(one, 15)
+    assert [%{name: "eth0", joined: true} | _] = memberships = Lan.status(one).memberships
+    assert Enum.count(memberships, & &1.joined) == 20
+    assert {Lan.lines(one, :warning), Lan.warnings(one)} == {[], []}
+  end
+
+  test "through a seed on the ninth interface", %{network: network} do
+    hosts = Enum.map(1..2, &Lan.host(network, &1, lans: [1]))
+    Enum.each(hosts, &Interface.unplug(&1, 1))
+    Enum.each(hosts, &add_bridges(&1, 8))
+    Enum.each(hosts, &Interface.plug(&1, 1))
+    seeds = [multicast_if: "dock1", seeds: ["10.78.0.1", "10.78.0.2"]]
+    Mesh.await(Enum.map(hosts, &start(&1, seeds)))
+  end
+
+  test "but not the nodes of another group, even if they use the fallback", %{network: network} do
+    hosts = Enum.map(1..3, &Lan.host(network, &1))
+    Enum.each(hosts, &Filter.drop_multicast/1)
+
+    others = [
+      [multicast_addr: "233.252.1.33"],
+      [multicast_addr: "233.252.1.34", broadcast_fallback: true]
+    ]
+
+    [_, own_group, _] = beams = Enum.zip_with(hosts, [[] | others], &start/2)
+
+    for beam <- beams,
+        do: Await.until("it hears others", fn -> Lan.status(beam).counters end, &(&1.cluster > 9))
+
+    assert broadcasts(own_group) == %{"eth0" => nil}
+    assert Enum.flat_map(beams, &Beam.connected/1) == []
+    assert Enum.flat_map(beams, &Lan.warnings/1) == []
+  end
+end

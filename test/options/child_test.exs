@@ -1,0 +1,29 @@
+defmodule NativeGossip.Options.ChildTest do
+  use ExUnit.Case, async: true
+
+  alias NativeGossip.Options
+
+  defp options(given) do
+    [lan: spec] = Options.Child.topologies([secret: "the secret of this test"] ++ given)
+    options = Options.validate!(spec[:config], :lan)
+    assert Options.Rules.warnings(options, spec[:config]) == []
+    {options.multicast_if, options.broadcast_fallback, options.warn_interfaces}
+  end
+
+  test "with a secret, the child uses all interfaces and the fallback, unless an option says otherwise" do
+    assert options([]) == {:all, true, false}
+    assert options(multicast_if: nil, broadcast_only: "false") == {:all, true, false}
+    assert options(multicast_if: "eth0") == {["eth0"], true, true}
+    assert options(broadcast_fallback: "no") == {:all, false, false}
+  end
+
+  test "the fallback doesn't carry heartbeats beyond a group of their own, or off their host" do
+    assert options(multicast_addr: "233.252.1.33") == {:all, false, false}
+    assert options(multicast_ttl: 0) == {:all, false, false}
+  end
+
+  test "a child that broadcasts gets no option that has no effect" do
+    assert options(multicast_addr: " 10.0.0.255\n") == {nil, false, true}
+    assert options(multicast_addr: "10.0.0.255", broadcast_only: "yes") == {nil, false, true}
+  end
+end
