@@ -6,7 +6,7 @@ use super::{Heard, Link, failures::Failures};
 use crate::{
     Event, NodeName, Now, RecvMeta, Report, Time,
     event::DisconnectReason,
-    packet::{Claim, Heartbeat, addresses},
+    packet::{Claim, Heartbeat, fields},
     replay::{Verdict, Window},
     status::{HeartbeatForm, Problem},
 };
@@ -147,10 +147,10 @@ impl Peer {
         }
         if heard.verdict == Verdict::New {
             self.goodbye_at = claim.is_leaving.then_some(now.time);
-            self.addresses.retain(|known| addresses::lists(heard.listed, *known));
+            self.addresses.retain(|known| fields::lists(heard.listed, *known));
         }
         if self.window.is_latest(claim) {
-            addresses::add_proven(&mut self.addresses, heard.listed, heard.origin.meta.source.ip());
+            fields::add_proven(&mut self.addresses, heard.listed, heard.origin.meta.source.ip());
         }
     }
 

@@ -6,7 +6,7 @@ use aes::{
 };
 use native_gossip_core::{
     Config, Engine, NodeName, Received, Secret, Time, WallTime,
-    packet::{self, Form, Keyring, Label, Signed, Trailer, addresses},
+    packet::{self, Form, Keyring, Label, Signed, Trailer, fields},
 };
 use sha2::{Digest, Sha256};
 
@@ -25,7 +25,7 @@ pub fn packet(input: &[u8]) {
 fn listing(listed: &[u8]) {
     let source = [10, 0, 0, 1];
     let mut proven = Vec::new();
-    addresses::add_proven(&mut proven, listed, source.into());
+    fields::add_proven(&mut proven, listed, source.into());
     if let Some(first) = proven.first() {
         assert_eq!(*first, std::net::IpAddr::from(source));
         assert!(listed.windows(4).any(|octets| octets == source), "the source isn't listed");
