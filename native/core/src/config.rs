@@ -22,6 +22,8 @@ pub struct Config {
     pub allow: Vec<Glob>,
     /// The longest gap between two heartbeats.
     pub heartbeat_interval: Duration,
+    /// Elixir disconnects peers after this time without a sign of life, so heartbeats must be more frequent.
+    pub down_after: Option<Duration>,
     /// A random number that all topologies of a BEAM share, so that they recognise each other's heartbeats.
     pub beam: Option<u32>,
     /// The size of the table of peers.
@@ -40,6 +42,7 @@ impl Default for Config {
             cluster: None,
             allow: Vec::new(),
             heartbeat_interval: Duration::from_secs(5),
+            down_after: None,
             beam: None,
             max_peers: 4096,
             refresh_interval: None,

@@ -22,6 +22,9 @@ use crate::{
 /// Pauses before a socket that failed is opened again. The longest is short, since people try things and look.
 const REOPEN: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(4));
 
+/// A node that is this late was frozen. What its socket has kept meanwhile would look like recordings, so it is replaced.
+const FROZEN: Duration = Duration::from_secs(30);
+
 /// The state machine that a driver runs. Time must not run backwards from call to call.
 ///
 /// The driver calls [`advance`](Self::advance) whenever the [`deadline`](Self::deadline) has come, receives while it
@@ -104,9 +107,15 @@ impl<R: CryptoRng> Node<R> {
         self.engine.next_announcement(now.time)
     }
 
+    /// See [`Engine::roll_call`].
+    pub fn roll_call(&mut self, now: Now) -> Vec<(NodeName, Duration)> {
+        self.engine.roll_call(now.time)
+    }
+
     /// Does what is due: opens the socket, scans the interfaces, sends.
     pub fn advance(&mut self, now: Now, network: &mut impl Network) {
         self.alerts.log_lasting(now.time);
+        self.is_open &= now.time < self.group.deadline() + FROZEN;
         self.open(now.time, network);
         if !self.is_open {
             return;
@@ -247,8 +256,10 @@ impl<R: CryptoRng> Node<R> {
         match cause {
             // A node of our own cluster uses the fallback, and we don't.
             Refusal::Cluster if origin.is_fallback => return,
-            // It needs our next heartbeat to prove that its own are new.
-            Refusal::Stale => self.paths.heard(now, origin, None, Standing::default(), &self.group),
+            // It may be a node that needs our next heartbeat to prove that its own are new.
+            Refusal::Stale | Refusal::Twin | Refusal::Replayed => {
+                self.paths.heard(now, origin, None, Standing::default(), &self.group)
+            }
             _ => {}
         }
         let is_alone = self.engine.peers().alive() == 0;
@@ -295,8 +306,7 @@ impl<R: CryptoRng> Node<R> {
         if self.paths.deadline().is_none() && self.engine.beat(now) {
             self.log_events(now.time);
             self.alerts.debug(|| Event::HeartbeatSent);
-            let silence = self.engine.pace().silence();
-            self.paths.list(now.time, &self.group, silence, network, &mut self.alerts);
+            self.paths.list(now.time, &self.group, self.engine.pace(), network, &mut self.alerts);
         }
         while let Some(path) = self.paths.next(now.time) {
             let envelope = self.paths.envelope(&path, &self.group, network);

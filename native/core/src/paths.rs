@@ -14,7 +14,7 @@ use std::{
 use self::callers::{Caller, Callers};
 use crate::{
     InterfaceAddress, Network, NetworkConfig, NodeName, RecvMeta, Time, alerts::Alerts,
-    group::Group, pace::Silence, seeds::Seeds, token_bucket::TokenBucket,
+    group::Group, pace::Pace, seeds::Seeds, token_bucket::TokenBucket,
 };
 
 /// Seeds and callers that are sent to at once, and the time until the next one: 125 a second. Linux keeps what is sent to
@@ -46,6 +46,8 @@ pub(crate) struct Envelope {
     pub(crate) is_fallback: bool,
     /// A seed may be our own public address, from which NAT returns it with a foreign source.
     pub(crate) may_return: bool,
+    /// The previous heartbeat didn't take this path.
+    pub(crate) is_resumed: bool,
 }
 
 /// How a datagram reached us.
@@ -75,9 +77,10 @@ pub(crate) struct Paths {
     has_fallback: bool,
     pub(crate) seeds: Seeds,
     callers: Callers,
-    /// The paths of the last heartbeat, and those of them that still wait for it.
-    listed: Vec<Path>,
+    /// The paths that wait for the present heartbeat, those that have it, and those that got the one before.
     waiting: VecDeque<Path>,
+    served: Vec<Path>,
+    served_before: Vec<Path>,
     spacing: TokenBucket,
     /// How often the system refused to send.
     failures: u64,
@@ -102,7 +105,8 @@ impl Paths {
             has_fallback: config.broadcast_fallback,
             seeds: Seeds::default(),
             callers: Callers::default(),
-            listed: Vec::new(),
+            served: Vec::new(),
+            served_before: Vec::new(),
             waiting: VecDeque::new(),
             spacing: TokenBucket::new(AT_ONCE, SPACING),
             failures: 0,
@@ -114,21 +118,21 @@ impl Paths {
         &mut self,
         now: Time,
         group: &Group,
-        silence: Silence,
+        pace: &Pace,
         network: &mut impl Network,
         alerts: &mut Alerts,
     ) {
         let mut paths = group.paths();
         if self.has_fallback {
-            paths.extend(group.unheard_subnets(now, silence).map(Path::Fallback));
+            paths.extend(group.unheard_subnets(now, pace.silence()).map(Path::Fallback));
         }
         paths.extend(self.seeds.due(now, network, alerts).into_iter().map(Path::Seed));
-        for Caller { address, is_fallback, .. } in self.callers.due(now, silence) {
+        for Caller { address, is_fallback, .. } in self.callers.due(now, pace) {
             if !(is_fallback && paths.contains(&Path::Fallback(address))) {
                 paths.push(Path::Caller { address, is_fallback });
             }
         }
-        (self.waiting, self.listed) = (paths.clone().into(), paths);
+        (self.waiting, self.served_before) = (paths.into(), std::mem::take(&mut self.served));
     }
 
     /// Returns the next path whose turn it is.
@@ -164,6 +168,7 @@ impl Paths {
             addresses: source.map_or_else(Vec::new, |source| group.scan().listing(source, index)),
             is_fallback: matches!(path, Path::Fallback(_) | Path::Caller { is_fallback: true, .. }),
             may_return: matches!(path, Path::Seed(_)),
+            is_resumed: !self.served_before.contains(path),
         }
     }
 
@@ -182,6 +187,7 @@ impl Paths {
             Path::Broadcast | Path::Caller { .. } => network.send_to(packet, to),
         };
         self.failures += u64::from(sent.is_err());
+        self.served.extend(sent.is_ok().then(|| path.clone()));
         match path {
             Path::Group(interface) => group.sent(now, Some(interface), sent),
             Path::Broadcast => group.sent(now, None, sent),
@@ -232,14 +238,21 @@ impl Paths {
         };
         if is_answered {
             let (node, is_fallback) = (node.cloned(), origin.is_fallback);
-            self.callers.add(Caller { address, is_fallback, node, heard_at: now, is_lasting });
+            self.callers.add(Caller {
+                address,
+                is_fallback,
+                node,
+                heard_at: now,
+                is_lasting,
+                is_owed: true,
+            });
         }
     }
 
     /// Whether the last heartbeat went to this address as a fallback.
     pub(crate) fn falls_back_to(&self, address: IpAddr) -> bool {
-        self.listed.contains(&Path::Fallback(address))
-            || self.listed.contains(&Path::Caller { address, is_fallback: true })
+        self.served.contains(&Path::Fallback(address))
+            || self.served.contains(&Path::Caller { address, is_fallback: true })
     }
 
     /// Whether a peer is only heard by the fallback.

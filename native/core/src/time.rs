@@ -36,6 +36,11 @@ impl Time {
     pub const fn since_zero(self) -> Duration {
         Duration::from_nanos(self.0)
     }
+
+    /// The moment this long ago, or else zero.
+    pub(crate) fn before(self, length: Duration) -> Self {
+        Self::after(self.since_zero().saturating_sub(length))
+    }
 }
 
 impl WallTime {

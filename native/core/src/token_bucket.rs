@@ -23,7 +23,7 @@ impl TokenBucket {
 
     /// When the next token is available.
     pub(crate) fn next(&self) -> Time {
-        before(self.full_at, self.from_one)
+        self.full_at.before(self.from_one)
     }
 
     pub(crate) fn is_left(&self, now: Time) -> bool {
@@ -40,12 +40,8 @@ impl TokenBucket {
     }
 
     pub(crate) fn give_back(&mut self) {
-        self.full_at = before(self.full_at, self.interval);
+        self.full_at = self.full_at.before(self.interval);
     }
-}
-
-fn before(time: Time, duration: Duration) -> Time {
-    Time::after(time.since_zero().saturating_sub(duration))
 }
 
 #[cfg(test)]

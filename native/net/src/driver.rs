@@ -124,6 +124,10 @@ impl Driver {
         self.node.peers(self.clock.now())
     }
 
+    pub fn roll_call(&mut self) -> Vec<(NodeName, Duration)> {
+        self.node.roll_call(self.clock.now())
+    }
+
     pub fn dialable(&self, name: &str) -> Option<Vec<IpAddr>> {
         self.node.dialable(self.clock.now(), name)
     }

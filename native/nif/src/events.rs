@@ -48,6 +48,10 @@ pub(crate) fn event_term<'a>(env: Env<'a>, event: &Event) -> Term<'a> {
             map!(env, { node: node.as_str(), by_ms: by_ms, off_ms: off_ms })
         }
         Event::ClockStepped { by_ms } => map!(env, { by_ms: by_ms }),
+        Event::TwinAwaited(source) => map!(env, { source: endpoint(source) }),
+        Event::AddressesReplaced(lost) => {
+            map!(env, { addresses: lost.iter().copied().map(Ip).collect::<Vec<_>>() })
+        }
         Event::FaultRaised(fault) | Event::FaultCleared(fault) => fault_map(env, fault),
     };
     (atom(env, event.name()), fields).encode(env)

@@ -62,6 +62,8 @@ fn report(
         "unreachable" => Report::Unreachable,
         "down" => Report::Down,
         "timed_out" => Report::TimedOut,
+        "down_after" => Report::Unresponsive,
+        "new_address" => Report::Moved,
         _ => return Err(Error::BadArg),
     };
     if let Some(node) = terms::node_name(node)? {
@@ -107,6 +109,12 @@ fn status(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> NifResult<Term<
 fn peers(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> NifResult<Vec<Term<'_>>> {
     let peers = gossip_loop.with_driver(|driver| driver.peers()).ok_or(Error::BadArg)?;
     Ok(peers.iter().map(|peer| status::peer_map(env, peer)).collect())
+}
+
+#[rustler::nif]
+fn roll_call(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> Vec<(Atom, u64)> {
+    let peers = gossip_loop.with_driver(|driver| driver.roll_call()).unwrap_or_default();
+    peers.iter().map(|(node, ago)| (atom(env, node.as_str()), status::millis(*ago))).collect()
 }
 
 #[rustler::nif]

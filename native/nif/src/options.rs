@@ -30,6 +30,7 @@ pub(crate) struct Options<'a> {
     cluster: Option<String>,
     allow: Vec<String>,
     heartbeat_interval: u64,
+    down_after: Option<u64>,
     max_peers: usize,
     receive_limit: u32,
 }
@@ -70,6 +71,7 @@ impl Options<'_> {
             cluster: self.cluster.clone(),
             allow: self.allow.iter().map(|glob| Glob::new(glob)).collect(),
             heartbeat_interval: Duration::from_millis(self.heartbeat_interval),
+            down_after: self.down_after.map(Duration::from_millis),
             beam: None,
             max_peers: self.max_peers,
             refresh_interval,

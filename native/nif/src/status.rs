@@ -41,6 +41,7 @@ pub(crate) fn status_map<'a>(env: Env<'a>, status: &Status) -> Term<'a> {
         unconnected: status.census.unconnected,
         problems: problems.collect::<Vec<_>>(),
         faults: faults.collect::<Vec<_>>(),
+        twin: status.twin.map(|twin| map!(env, { source: endpoint(&twin.source), waiting: twin.is_waiting })),
     })
 }
 
@@ -71,6 +72,7 @@ pub(crate) fn peer_map<'a>(env: Env<'a>, peer: &PeerStatus) -> Term<'a> {
         clock_ms: peer.clock_off_ms,
         unreachable: peer.is_unreachable,
         shared_ms: peer.shared_ago.map(millis),
+        lost_ms: peer.lost_ago.map(millis),
     })
 }
 

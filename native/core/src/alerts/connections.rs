@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::LINES;
-use crate::{Event, NodeName, Time, backoff::Backoff, peers::is_stable};
+use crate::{Event, NodeName, Time, backoff::Backoff, peers::stable_after};
 
 /// Lost connections in a row that are always logged: a stable one, and two short ones after it.
 const LOGGED_LOSSES: u32 = 3;
@@ -49,7 +49,7 @@ impl Connections {
                 true
             }
             Event::PeerDisconnected { reason, .. } => {
-                let was_stable = is_stable(now - history.connected_at, *reason);
+                let was_stable = now - history.connected_at >= stable_after(*reason);
                 history.losses = if was_stable { 1 } else { history.losses.saturating_add(1) };
                 history.losses <= LOGGED_LOSSES
             }

@@ -4,19 +4,16 @@ use std::{net::IpAddr, time::Duration};
 
 use rand_core::CryptoRng;
 
-use super::Engine;
+use super::{Engine, HEAD_START};
 use crate::{
     Authentication, NodeName, Now, Refusal, Time,
     budget::MAX_DATAGRAM,
-    packet::{Claim, Heartbeat, Packet},
+    packet::{Claim, Heartbeat, Packet, fields::Fields},
     paths::Origin,
     peers::{Heard, News},
-    replay::{Verdict, Window},
+    replay::{Verdict, Window, beam},
     status::HeartbeatForm,
 };
-
-/// We dial a peer that is back this long before we answer it, which would make it dial too.
-const HEAD_START: Duration = Duration::from_millis(50);
 
 /// The result of judging a datagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,8 +74,17 @@ impl<R: CryptoRng> Engine<R> {
         }
         let claim = packet.verify(&self.keyring)?;
         let name = packet.name()?;
+        let fields = claim.as_ref().map_or(Fields::default(), |claim| packet.fields(claim));
         if self.identity.as_ref().is_some_and(|ours| ours.as_str() == name) {
-            return self.judge_our_name(now, claim.as_ref(), is_own_host);
+            let is_ours = match &claim {
+                Some(claim) => beam(claim.signed.incarnation) == self.ourselves.beam(),
+                None if self.signs() => return Err(Refusal::Unsigned),
+                None => is_own_host(),
+            };
+            return match is_ours {
+                true => Ok(Received::Own),
+                false => Err(self.meet_twin(now, origin.meta.source, claim.as_ref(), fields.state)),
+            };
         }
         if !self.allow.is_empty() && !self.allow.iter().any(|glob| glob.matches(name)) {
             return Err(Refusal::Filtered);
@@ -90,31 +96,13 @@ impl<R: CryptoRng> Engine<R> {
             origin,
             form: HeartbeatForm::new(packet.is_sealed(), claim.is_some()),
             is_unsigned_goodbye: packet.is_leaving() && !self.signs(),
-            listed: claim.as_ref().map_or(&[], |claim| packet.addresses(claim)),
+            fields,
         };
         let node = known.unwrap_or_else(|| NodeName::of_valid(name));
         let secret_index = packet.opened_with().or(claim.as_ref().map(|claim| claim.secret_index));
         let heartbeat = Heartbeat { node, secret_index, claim };
         self.accept(now, &heartbeat, &heard)?;
         Ok(if verdict.is_news() { Received::Peer(heartbeat) } else { Received::Copy(heartbeat) })
-    }
-
-    fn judge_our_name(
-        &mut self,
-        now: Now,
-        claim: Option<&Claim>,
-        is_own_host: impl FnOnce() -> bool,
-    ) -> Result<Received, Refusal> {
-        let judged = match claim {
-            Some(claim) => self.ourselves.judge(now, claim),
-            None if self.signs() => Err(Refusal::Unsigned),
-            None if is_own_host() => Ok(()),
-            None => Err(Refusal::Twin),
-        };
-        if let (Err(Refusal::Twin), Some(identity)) = (judged, &self.identity) {
-            self.events.extend(self.ourselves.report_twin(now.time, identity));
-        }
-        judged.map(|()| Received::Own)
     }
 
     /// Judges whether a heartbeat may be a recording. Also returns the name, if it is in the table of peers.
@@ -161,6 +149,9 @@ impl<R: CryptoRng> Engine<R> {
             return if self.may_connect() { Err(Refusal::OverLimit) } else { Ok(()) };
         }
         let news = self.peers.note(now, heartbeat, heard, silence, &mut self.events);
+        if let Some(claim) = heartbeat.claim.as_ref().filter(|_| heard.verdict == Verdict::New) {
+            self.exchange_questions(now.time, &heartbeat.node, claim, heard.fields);
+        }
         if let Some(news) = news.filter(|_| self.may_connect()) {
             if news.needs_attempt {
                 let yields = heard.is_new && self.lets_dial_first(heartbeat);
@@ -169,6 +160,24 @@ impl<R: CryptoRng> Engine<R> {
             self.answer(now.time, news, heard.is_new);
         }
         Ok(())
+    }
+
+    /// A node that asks for our heartbeats gets them. If we wait for a twin, the question means that the twin is missed.
+    fn exchange_questions(
+        &mut self,
+        now: Time,
+        node: &NodeName,
+        claim: &Claim,
+        fields: Fields<'_>,
+    ) {
+        if self.ourselves.is_asked_by(claim) {
+            self.twin.doubt(self.pace.search_gap() * 3 / 2);
+            self.search_until(now, now + self.pace.search_gap());
+        }
+        if fields.is_waiting() && self.peers.is_missed(node) {
+            self.ourselves.ask(claim);
+            self.pace.answer(now, &mut self.rng);
+        }
     }
 
     /// At a first contact, the two names decide who dials, so that each node does for about half of its peers. A node

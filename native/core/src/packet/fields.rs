@@ -1,48 +1,101 @@
-//! The sender's addresses, in a signed trailer: each is the byte 4 or 6, and then its octets.
+//! What a signed trailer has between its echoes and its MAC.
+//!
+//! ```text
+//! addresses, each the byte 4 or 6 and its octets | 1 | flags (1) | port, u16 (2) | age in ms, u64 (8)
+//! ```
 
 use std::net::IpAddr;
 
-/// With eight IPv6 addresses and eight echoes, a trailer has 250 of its 255 bytes.
-const MAX_ADDRESSES: usize = 8;
+/// With seven IPv6 addresses and eight echoes, a trailer has 245 of its 255 bytes.
+const MAX_ADDRESSES: usize = 7;
 
-/// Any address after the eighth is left out.
-pub fn write(addresses: &[IpAddr]) -> Vec<u8> {
+const STATE: u8 = 1;
+const WAITING: u8 = 1;
+const RESUMED: u8 = 2;
+
+/// What a sender says about itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct State {
+    /// It stays out because an older node has its name.
+    pub is_waiting: bool,
+    /// Its previous heartbeat didn't take this path, so it wasn't lost.
+    pub is_resumed: bool,
+    /// The port of its distribution; 0 if it has none.
+    pub port: u16,
+    /// For how long it has used its name.
+    pub age_ms: u64,
+}
+
+/// The fields of a received heartbeat. Earlier releases send no state, and the earliest no addresses.
+#[derive(Clone, Copy, Default)]
+pub struct Fields<'a> {
+    addresses: &'a [u8],
+    pub state: Option<State>,
+}
+
+/// Any address after the seventh is left out.
+pub fn write(addresses: &[IpAddr], state: State) -> Vec<u8> {
     let field = |address: &IpAddr| match address {
         IpAddr::V4(address) => [&[4], &address.octets()[..]].concat(),
         IpAddr::V6(address) => [&[6], &address.octets()[..]].concat(),
     };
-    addresses.iter().take(MAX_ADDRESSES).flat_map(field).collect()
+    let mut bytes: Vec<_> = addresses.iter().take(MAX_ADDRESSES).flat_map(field).collect();
+    bytes.extend([
+        STATE,
+        u8::from(state.is_waiting) * WAITING + u8::from(state.is_resumed) * RESUMED,
+    ]);
+    bytes.extend(state.port.to_be_bytes());
+    bytes.extend(state.age_ms.to_be_bytes());
+    bytes
 }
 
-/// The list ends at anything that isn't an address, such as a field of a later release.
-fn read(mut bytes: &[u8]) -> impl Iterator<Item = IpAddr> + Clone {
-    std::iter::from_fn(move || {
-        let (address, rest) = match bytes {
-            [4, rest @ ..] => rest.split_first_chunk::<4>().map(|(ip, rest)| ((*ip).into(), rest)),
-            [6, rest @ ..] => rest.split_first_chunk::<16>().map(|(ip, rest)| ((*ip).into(), rest)),
+impl<'a> Fields<'a> {
+    /// Ignores whatever it doesn't know, such as a field of a later release.
+    pub fn read(bytes: &'a [u8]) -> Self {
+        let mut rest = bytes;
+        while take_address(&mut rest).is_some() {}
+        let state = match rest.first_chunk::<12>() {
+            Some(&[STATE, flags, high, low, ref age @ ..]) => Some(State {
+                is_waiting: flags & WAITING != 0,
+                is_resumed: flags & RESUMED != 0,
+                port: u16::from_be_bytes([high, low]),
+                age_ms: u64::from_be_bytes(*age),
+            }),
             _ => None,
-        }?;
-        bytes = rest;
-        Some(address)
-    })
-}
-
-pub(crate) fn lists(listed: &[u8], address: IpAddr) -> bool {
-    read(listed).any(|other| other == address)
-}
-
-/// Adds where to dial the sender, by IPv4 and by IPv6. Adds nothing unless it lists the packet's source, which anyone can
-/// choose for a recording.
-///
-/// The source itself may be of the other family, or link-local, which Erlang can't dial. The addresses that follow it in
-/// the list stand in.
-pub fn add_proven(known: &mut Vec<IpAddr>, listed: &[u8], source: IpAddr) {
-    let Some(place) = read(listed).position(|address| address == source) else { return };
-    let mut from_source = read(listed).skip(place).chain(read(listed).take(place));
-    let is_v6 = |ip: &IpAddr| matches!(ip, IpAddr::V6(ip) if !ip.is_unicast_link_local());
-    for address in [from_source.clone().find(IpAddr::is_ipv4), from_source.find(is_v6)] {
-        known.extend(address.filter(|new| known.len() < MAX_ADDRESSES && !known.contains(new)));
+        };
+        Self { addresses: bytes, state }
     }
+
+    pub(crate) fn is_waiting(self) -> bool {
+        self.state.is_some_and(|state| state.is_waiting)
+    }
+
+    pub(crate) fn addresses(self) -> impl Iterator<Item = IpAddr> + Clone {
+        let mut rest = self.addresses;
+        std::iter::from_fn(move || take_address(&mut rest))
+    }
+
+    /// Where to dial the sender, by IPv4 and by IPv6. Nowhere unless it lists the packet's source, which anyone can
+    /// choose for a recording.
+    ///
+    /// The source itself may be of the other family, or link-local, which Erlang can't dial. The addresses that follow
+    /// it in the list stand in.
+    pub fn proven_by(self, source: IpAddr) -> [Option<IpAddr>; 2] {
+        let Some(place) = self.addresses().position(|ip| ip == source) else { return [None; 2] };
+        let mut from_source = self.addresses().skip(place).chain(self.addresses().take(place));
+        let is_v6 = |ip: &IpAddr| matches!(ip, IpAddr::V6(ip) if !ip.is_unicast_link_local());
+        [from_source.clone().find(IpAddr::is_ipv4), from_source.find(is_v6)]
+    }
+}
+
+fn take_address(bytes: &mut &[u8]) -> Option<IpAddr> {
+    let (address, rest) = match *bytes {
+        [4, rest @ ..] => rest.split_first_chunk::<4>().map(|(ip, rest)| ((*ip).into(), rest)),
+        [6, rest @ ..] => rest.split_first_chunk::<16>().map(|(ip, rest)| ((*ip).into(), rest)),
+        _ => None,
+    }?;
+    *bytes = rest;
+    Some(address)
 }
 
 #[cfg(test)]
@@ -55,20 +108,22 @@ mod tests {
 
     #[test]
     fn a_source_only_counts_if_it_is_listed() {
-        let mut listed = write(&["10.0.0.1", "fd00::1", "fe80::2", "fd01::2", "10.1.0.2"].map(ip));
-        listed.extend([9, 4, 10, 6, 6, 6]);
-        let proven = |source| {
-            let mut known = Vec::new();
-            add_proven(&mut known, &listed, ip(source));
-            known
-        };
-        assert_eq!(proven("10.0.0.1"), ["10.0.0.1", "fd00::1"].map(ip));
-        assert_eq!(proven("fe80::2"), ["10.1.0.2", "fd01::2"].map(ip));
-        assert!(proven("10.6.6.6").is_empty());
+        let addresses = ["10.0.0.1", "fd00::1", "fe80::2", "fd01::2", "10.1.0.2"].map(ip);
+        let bytes = [write(&addresses, State::default()), vec![4, 10, 6, 6, 6]].concat();
+        let proven = |source| Fields::read(&bytes).proven_by(ip(source));
+        assert_eq!(proven("10.0.0.1"), [Some(ip("10.0.0.1")), Some(ip("fd00::1"))]);
+        assert_eq!(proven("fe80::2"), [Some(ip("10.1.0.2")), Some(ip("fd01::2"))]);
+        assert_eq!(proven("10.6.6.6"), [None; 2]);
     }
 
     #[test]
-    fn at_most_eight_addresses_are_written() {
-        assert_eq!(write(&[ip("10.0.0.1"); 9]), [4, 10, 0, 0, 1].repeat(8));
+    fn the_state_follows_seven_addresses_at_most() {
+        let state = State { is_waiting: true, is_resumed: true, port: 0x0102, age_ms: 0x0304 };
+        let bytes = write(&[ip("10.0.0.1"); 9], state);
+        let (addresses, rest) = bytes.split_at(35);
+        assert_eq!(addresses, [4, 10, 0, 0, 1].repeat(7));
+        assert_eq!(rest, [1, 3, 1, 2, 0, 0, 0, 0, 0, 0, 3, 4]);
+        assert_eq!(Fields::read(&bytes).state, Some(state));
+        assert_eq!(Fields::read(&bytes[..bytes.len() - 1]).state, None);
     }
 }

@@ -3,7 +3,7 @@
 //! ```text
 //! "NG" | version 1 (1 byte) | flags (1) | length of the whole trailer (1) | stamp, u64 (8) | label (8)
 //! if signed:  incarnation (8) | seq, u32 (4) | n (1) | n echoes of 8 bytes, n <= 8
-//!             | addresses | fields of later releases | MAC (16)
+//!             | fields | MAC (16)
 //! ```
 //!
 //! Numbers are big-endian. Bit 0 of the flags means signed, bit 1 that the node is leaving. In a signed trailer, other
@@ -25,7 +25,7 @@ const LEN: usize = 2 + 1 + 1 + 1 + 8 + 8;
 const SIGNED_LEN: usize = 8 + 4 + 1;
 const MAC_LEN: usize = 16;
 
-/// With eight echoes, a trailer has 114 bytes without its addresses.
+/// With eight echoes, a trailer has 114 bytes without its fields.
 pub const MAX_ECHOES: usize = 8;
 
 /// The incarnations that a heartbeat echoes. Any after the eighth are left out.
@@ -94,15 +94,14 @@ pub struct Signed {
     pub incarnation: u64,
     /// Numbers the heartbeats of the incarnation, from 1.
     pub seq: u32,
-    /// Incarnations of nodes that have to prove that their heartbeats are new, or that restarted while connected.
+    /// Numbers that only one receiver recognises: see `replay.rs`.
     pub echoes: EchoList,
 }
 
 impl Trailer {
-    /// Appends it to a heartbeat. If it is signed, it ends in the `addresses`, and the MAC has to follow.
-    pub(super) fn write(&self, addresses: &[u8], to: &mut Vec<u8>) {
-        let more =
-            |signed: &Signed| SIGNED_LEN + 8 * signed.echoes.len() + addresses.len() + MAC_LEN;
+    /// Appends it to a heartbeat. If it is signed, it ends in the `fields`, and the MAC has to follow.
+    pub(super) fn write(&self, fields: &[u8], to: &mut Vec<u8>) {
+        let more = |signed: &Signed| SIGNED_LEN + 8 * signed.echoes.len() + fields.len() + MAC_LEN;
         let len = LEN + self.signed.as_ref().map_or(0, more);
         let flags = if self.signed.is_some() { SIGNED } else { 0 }
             | if self.is_leaving { LEAVING } else { 0 };
@@ -115,7 +114,7 @@ impl Trailer {
             to.extend(signed.seq.to_be_bytes());
             to.push(u8::try_from(signed.echoes.len()).unwrap_or(u8::MAX));
             signed.echoes.iter().for_each(|echo| to.extend(echo.to_be_bytes()));
-            to.extend(addresses);
+            to.extend(fields);
         }
     }
 }
@@ -134,7 +133,7 @@ pub(super) fn read(bytes: &[u8]) -> Option<(Option<Trailer>, Option<Mac>)> {
 }
 
 /// The part of a signed trailer between its echoes and its MAC.
-pub(super) fn addresses<'a>(bytes: &'a [u8], signed: &Signed) -> &'a [u8] {
+pub(super) fn fields<'a>(bytes: &'a [u8], signed: &Signed) -> &'a [u8] {
     let start = LEN + SIGNED_LEN + 8 * signed.echoes.len();
     bytes.get(start..bytes.len().saturating_sub(MAC_LEN)).unwrap_or_default()
 }

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::{NodeName, Time, pace::Silence};
+use crate::{NodeName, Time, pace::Pace};
 
 /// As many as a node may have seeds.
 const MAX_CALLERS: usize = 256;
@@ -17,6 +17,7 @@ pub(super) struct Caller {
     /// Whether it gets every heartbeat until it falls silent. Otherwise it gets one for each call, so that a forged
     /// source can't multiply its packets.
     pub(super) is_lasting: bool,
+    pub(super) is_owed: bool,
 }
 
 #[derive(Default)]
@@ -29,6 +30,9 @@ impl Callers {
         let is_alike =
             |c: &Caller| (c.address, c.is_fallback) == (caller.address, caller.is_fallback);
         self.0.retain(|known| !is_alike(known) || known.is_lasting && !caller.is_lasting);
+        if self.0.len() >= MAX_CALLERS {
+            self.0.retain(|known| known.is_owed);
+        }
         if !self.0.iter().any(is_alike) && self.0.len() < MAX_CALLERS {
             self.0.push(caller);
         }
@@ -38,11 +42,12 @@ impl Callers {
         self.0.retain(|caller| node.is_none() || caller.node.as_ref() != node);
     }
 
-    /// Returns those that get the next heartbeat.
-    pub(super) fn due(&mut self, now: Time, silence: Silence) -> Vec<Caller> {
-        self.0.retain(|caller| now - caller.heard_at <= silence.silent);
-        let due = self.0.clone();
-        self.0.retain(|caller| caller.is_lasting);
+    /// Returns those that get the next heartbeat. All of them get a goodbye.
+    pub(super) fn due(&mut self, now: Time, pace: &Pace) -> Vec<Caller> {
+        self.0.retain(|caller| now - caller.heard_at <= pace.silence().silent);
+        let due =
+            self.0.iter().filter(|caller| caller.is_owed || pace.is_draining()).cloned().collect();
+        self.0.iter_mut().for_each(|caller| caller.is_owed = caller.is_lasting);
         due
     }
 

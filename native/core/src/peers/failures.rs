@@ -28,8 +28,9 @@ const FLAPS: u32 = 3;
 /// `global` has settled this long after one fault. Connections that still end then are a problem.
 const SETTLED: Duration = Duration::from_secs(5);
 
-pub(crate) fn is_stable(lasted: Duration, reason: DisconnectReason) -> bool {
-    lasted >= if reason == DisconnectReason::TimedOut { STABLE_TICKS } else { STABLE }
+/// How long a connection that ends for this reason must have lasted to be stable.
+pub(crate) fn stable_after(reason: DisconnectReason) -> Duration {
+    if reason == DisconnectReason::TimedOut { STABLE_TICKS } else { STABLE }
 }
 
 /// Failures of one kind in a row.
@@ -57,8 +58,8 @@ pub(super) struct Failures {
     attempts: Streak,
     /// A lost connection, and the short ones that followed it.
     losses: Streak,
-    /// How long the last connection lasted.
-    lasted: Duration,
+    /// The losses are over once a connection lasts this long: it is stable, or clearly outlasts the one before.
+    recovery: Duration,
     retry_at: Time,
     pub(super) probe_at: Time,
 }
@@ -69,11 +70,15 @@ impl Failures {
     }
 
     pub(super) fn connected(&mut self, now: Time) {
-        // After an outage, the next loss has nothing to do with the last one.
         if self.attempts.count > 0 && now - self.attempts.since >= STABLE {
-            self.losses = Streak::default();
+            self.outage_ended();
         }
         self.attempts = Streak::default();
+    }
+
+    /// The next loss has nothing to do with the last one.
+    pub(super) fn outage_ended(&mut self) {
+        self.losses = Streak::default();
     }
 
     pub(super) fn connection_ended(
@@ -82,7 +87,9 @@ impl Failures {
         lasted: Duration,
         reason: DisconnectReason,
     ) {
-        if is_stable(lasted, reason) {
+        // What we ended ourselves was an outage.
+        let is_outage = matches!(reason, DisconnectReason::Unresponsive | DisconnectReason::Moved);
+        if is_outage || lasted >= stable_after(reason) {
             self.losses = Streak::default();
         }
         let pause = self.losses.extend(now);
@@ -91,7 +98,7 @@ impl Failures {
             DisconnectReason::Closed => pause.max(lasted.min(HOLD_DOWN)),
             _ => pause,
         };
-        (self.lasted, self.retry_at) = (lasted, now + pause);
+        (self.recovery, self.retry_at) = (stable_after(reason).min(2 * lasted), now + pause);
     }
 
     /// What is wrong now, and since when.
@@ -102,8 +109,7 @@ impl Failures {
             return (attempts.since < heard_at).then_some((Problem::Unreachable, attempts.since));
         }
         let is_pattern = self.is_flapping() && losses.last_at - losses.since >= SETTLED;
-        // It is over once a connection clearly outlasts the one before.
-        (is_pattern && up_for <= 2 * self.lasted).then_some((Problem::Unstable, losses.since))
+        (is_pattern && up_for <= self.recovery).then_some((Problem::Unstable, losses.since))
     }
 
     pub(super) fn retry_at(&self) -> Time {

@@ -11,7 +11,8 @@ use crate::{
 /// This many missing heartbeats in a row are an outage, not loss.
 const OUTAGE: u32 = 8;
 
-/// A link is lossy from this percentage, in this many separate gaps. A single gap is a short outage.
+/// A link is lossy from this percentage, with this many separate gaps among its last 32 heartbeats. A single gap is a
+/// short outage.
 const LOSSY_PERCENT: f64 = 5.0;
 const LOSSY_GAPS: u32 = 3;
 
@@ -42,16 +43,17 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// Counts a heartbeat. Returns what is new about its clock.
+    /// Counts a heartbeat. The gap before it is no loss if it `is_excused`. Returns what is new about its clock.
     pub(crate) fn note(
         &mut self,
         now: Now,
         node: &NodeName,
         claim: &Claim,
         arrival: Arrival,
+        is_excused: bool,
     ) -> Option<Event> {
         match arrival {
-            Arrival::Next { missed, .. } => self.count(now.time, missed),
+            Arrival::Next { missed, .. } => self.count(now.time, missed, is_excused),
             Arrival::Unproven => {}
             Arrival::Late => {
                 self.total.received += 1;
@@ -73,10 +75,10 @@ impl Link {
         })
     }
 
-    fn count(&mut self, now: Time, missed: u32) {
+    fn count(&mut self, now: Time, missed: u32, is_excused: bool) {
         self.total.received += 1;
         self.total.missing += u64::from(missed);
-        let lost = if missed < OUTAGE { missed } else { 0 };
+        let lost = if missed < OUTAGE && !is_excused { missed } else { 0 };
         self.history = (self.history << lost | ((1 << lost) - 1)) << 1;
         self.counted = (self.counted + lost + 1).min(u128::BITS);
         if lost > 0 {
@@ -91,7 +93,7 @@ impl Link {
     }
 
     pub(crate) fn is_lossy(&self, now: Time, recent: Duration) -> bool {
-        let gaps = (self.history & !(self.history << 1)).count_ones();
+        let gaps = (self.history & !(self.history << 1) & u128::from(u32::MAX)).count_ones();
         gaps >= LOSSY_GAPS
             && now - self.missed_at <= recent
             && self.loss().percent() >= LOSSY_PERCENT

@@ -9,14 +9,14 @@ use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 pub use self::link::Loss;
 use self::peer::{Peer, State};
-pub(crate) use self::{failures::is_stable, link::Link};
+pub(crate) use self::{failures::stable_after, link::Link};
 use crate::{
     Event, NodeName, Now, Time,
     budget::{NewNames, PROBE_INTERVAL, PROBES},
     dials::Dials,
     event::DisconnectReason,
     pace::Silence,
-    packet::Heartbeat,
+    packet::{Heartbeat, fields::Fields},
     paths::{Origin, Standing},
     replay::{Verdict, Window},
     status::HeartbeatForm,
@@ -45,6 +45,10 @@ pub enum Report {
     Down,
     /// Like `Down`, because the ticks of the connection timed out.
     TimedOut,
+    /// Like `Down`, after no sign of life for `down_after`.
+    Unresponsive,
+    /// Like `Down`, because the connection used an address that this host has replaced.
+    Moved,
 }
 
 #[derive(Debug)]
@@ -69,8 +73,7 @@ pub(crate) struct Heard<'a> {
     pub(crate) form: HeartbeatForm,
     /// It is a goodbye, and we have no secret to verify it.
     pub(crate) is_unsigned_goodbye: bool,
-    /// The encoded addresses that it lists.
-    pub(crate) listed: &'a [u8],
+    pub(crate) fields: Fields<'a>,
 }
 
 /// What a heartbeat calls for.
@@ -100,6 +103,15 @@ impl Peers {
         self.connected
     }
 
+    /// The connected peers, each with the time since it was heard, and its incarnation.
+    pub(crate) fn roll(
+        &self,
+        now: Time,
+    ) -> impl Iterator<Item = (&NodeName, Duration, Option<u64>)> {
+        let connected = self.table.iter().filter(|(_, peer)| peer.is_up());
+        connected.map(move |(node, peer)| (node, now - peer.heard_at, peer.incarnation))
+    }
+
     /// Peers heard lately.
     pub(crate) fn alive(&self) -> usize {
         self.alive
@@ -123,6 +135,10 @@ impl Peers {
 
     pub(crate) fn is_up(&self, node: &NodeName) -> bool {
         self.table.get(node).is_some_and(Peer::is_up)
+    }
+
+    pub(crate) fn is_missed(&self, node: &NodeName) -> bool {
+        self.table.get(node).is_some_and(|peer| peer.lost_at.is_some())
     }
 
     /// What we know about the sender of a heartbeat that was just [noted](Self::note).
@@ -163,7 +179,7 @@ impl Peers {
         true
     }
 
-    /// Takes note of an accepted heartbeat. `None` for a copy or a goodbye.
+    /// Takes note of an accepted heartbeat. `None` for a copy, a goodbye, or a twin that waits.
     pub(crate) fn note(
         &mut self,
         now: Now,
@@ -173,13 +189,17 @@ impl Peers {
         events: &mut Vec<Event>,
     ) -> Option<News> {
         let peer = self.table.get_mut(&heartbeat.node)?;
+        let is_overdue = now.time - peer.heard_at > silence.overdue;
         let is_back =
-            heard.is_new || peer.is_missed() || now.time - peer.heard_at > silence.overdue;
+            heard.is_new || is_overdue || peer.lost_at.is_some() && !peer.failures.is_flapping();
         let has_restarted = heard.verdict == Verdict::New
             && heartbeat.claim.as_ref().is_some_and(|claim| !peer.window.knows(claim));
-        peer.note(now, heartbeat, heard, events);
-        if !heard.verdict.is_news() {
+        peer.note(now, heartbeat, heard, silence, events);
+        if !heard.verdict.is_news() || heard.fields.is_waiting() {
             return None;
+        }
+        if is_overdue {
+            peer.failures.outage_ended();
         }
         if has_restarted || peer.is_leaving() {
             peer.failures = Default::default();
@@ -244,34 +264,33 @@ impl Peers {
         self.dials.deadline()
     }
 
-    /// Takes note of a connection that began, failed or ended. Returns whether a stable one was lost.
+    /// Takes note of a connection that began, failed or ended. If the peer is now missed, returns whether its
+    /// connections keep ending.
     pub(crate) fn report(
         &mut self,
         now: Time,
         node: &NodeName,
         report: Report,
         events: &mut Vec<Event>,
-    ) -> bool {
+    ) -> Option<bool> {
         self.dials.ended(node);
-        let Some(peer) = self.table.get_mut(node) else { return false };
-        if peer.is_idle() && matches!(report, Report::Down | Report::TimedOut) {
-            return false;
+        let peer = self.table.get_mut(node)?;
+        let is_loss = !matches!(report, Report::Connected | Report::Watched | Report::Unreachable);
+        if is_loss && peer.is_idle() {
+            return None;
         }
         self.dials.cancel(peer.state.turn(), node);
         self.connected -= usize::from(peer.is_up());
         let recheck_at = self.refresh_interval.map(|interval| now + interval);
         let was_away = !peer.is_up() && !peer.failures.is_held_down();
         events.extend(peer.report(now, node, report, recheck_at));
+        // The peer is where it was, so there is no need to hear it first.
+        if let Some(path) = peer.path.filter(|_| report == Report::Moved && !peer.is_leaving()) {
+            peer.state = State::Queued(now);
+            self.dials.add(now, node.clone(), path.source.ip(), false);
+        }
         if !peer.is_up() {
-            // It is queued without a heartbeat, so that the end of the fault can advance it.
-            if let Some(path) = peer.path
-                && peer.failures.is_held_down()
-                && !peer.is_leaving()
-            {
-                peer.state = State::Queued(peer.failures.retry_at());
-                self.dials.add(peer.failures.retry_at(), node.clone(), path.source.ip(), true);
-            }
-            return peer.is_missed() && !peer.is_leaving();
+            return (is_loss && !peer.is_leaving()).then(|| peer.failures.is_flapping());
         }
         self.connected += 1;
         if let Some(source) = peer.named_by.take() {
@@ -284,11 +303,18 @@ impl Peers {
         {
             next.state = State::Queued(now);
         }
-        false
+        None
     }
 
     /// Ends what only heartbeats keep true, for the peers that have fallen silent. Counts the peers again.
-    pub(crate) fn expire(&mut self, now: Time, silence: Silence, events: &mut Vec<Event>) {
+    /// Returns when the last of the missed peers was lost.
+    pub(crate) fn expire(
+        &mut self,
+        now: Time,
+        silence: Silence,
+        events: &mut Vec<Event>,
+    ) -> Option<Time> {
+        let mut lost_at = None;
         (self.alive, self.connected) = (0, 0);
         self.table.retain(|node, peer| {
             let ago = now - peer.heard_at;
@@ -305,8 +331,10 @@ impl Peers {
             }
             self.alive += usize::from(ago <= silence.overdue);
             self.connected += usize::from(peer.is_up());
+            lost_at = lost_at.max(peer.lost_at);
             ago <= DAY || !peer.is_idle()
         });
+        lost_at
     }
 
     /// Drops the peer that was silent longest, if one may be dropped.

@@ -1,15 +1,22 @@
 //! One peer: what its heartbeats have shown, and the state of the connection to it.
 
-use std::net::IpAddr;
+use std::{net::IpAddr, time::Duration};
 
 use super::{Heard, Link, failures::Failures};
 use crate::{
     Event, NodeName, Now, RecvMeta, Report, Time,
     event::DisconnectReason,
-    packet::{Claim, Heartbeat, fields},
-    replay::{Verdict, Window},
+    pace::Silence,
+    packet::{Claim, Heartbeat},
+    replay::{Arrival, Verdict, Window},
     status::{HeartbeatForm, Problem},
 };
+
+/// A deploy may start a node before it stops the old one. Two nodes with one name are a problem after this time.
+const OVERLAP: Duration = Duration::from_secs(60);
+
+/// Addresses that are kept for each peer.
+const ADDRESSES: usize = 8;
 
 /// The connection to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +50,7 @@ impl State {
 pub(super) struct Peer {
     pub(super) state: State,
     pub(super) failures: Failures,
-    /// When its connection ended, unless it was heard since.
+    /// When its connection ended without a goodbye, unless it was heard since.
     pub(super) lost_at: Option<Time>,
     /// The last heartbeat: when and how it came.
     pub(super) heard_at: Time,
@@ -54,6 +61,9 @@ pub(super) struct Peer {
     pub(super) in_group_at: Option<Time>,
     /// Where its last heartbeat, with all copies, proves it to be.
     pub(super) addresses: Vec<IpAddr>,
+    pub(super) incarnation: Option<u64>,
+    /// Since when two nodes use this name, and when they last did.
+    pub(super) shared: Option<(Time, Time)>,
     pub(super) window: Window,
     pub(super) link: Link,
     /// The source that is charged for this name until the peer is connected.
@@ -73,6 +83,8 @@ impl Peer {
             goodbye_at: None,
             in_group_at: None,
             addresses: Vec::new(),
+            incarnation: None,
+            shared: None,
             window: Window::default(),
             link: Link::default(),
             named_by: Some(source),
@@ -96,9 +108,8 @@ impl Peer {
         self.is_up() && !self.is_leaving()
     }
 
-    /// Whether its connection ended unexpectedly, so that both sides should hear each other soon.
-    pub(super) fn is_missed(&self) -> bool {
-        self.lost_at.is_some() && !self.failures.is_flapping()
+    pub(super) fn is_shared_for_long(&self) -> bool {
+        self.shared.is_some_and(|(since, at)| at - since >= OVERLAP)
     }
 
     pub(super) fn needs_attempt(&self, now: Time) -> bool {
@@ -116,8 +127,30 @@ impl Peer {
         now: Now,
         heartbeat: &Heartbeat,
         heard: &Heard<'_>,
+        silence: Silence,
         events: &mut Vec<Event>,
     ) {
+        if let Some(claim) = &heartbeat.claim {
+            let arrival = self.window.note(now, claim, heard.verdict);
+            let is_shared = matches!(arrival, Some(Arrival::Next { is_shared, .. }) if is_shared || heard.fields.is_waiting());
+            if is_shared && self.note_twin(now.time, claim, silence) {
+                events.push(Event::NameShared(heartbeat.node.clone()));
+            }
+            if heard.fields.is_waiting() {
+                return;
+            }
+            let is_excused = heard.fields.state.is_some_and(|state| state.is_resumed)
+                || now.time - self.heard_at > silence.overdue;
+            events.extend(arrival.and_then(|arrival| {
+                self.link.note(now, &heartbeat.node, claim, arrival, is_excused)
+            }));
+            self.note_proof(now.time, claim, heard);
+        } else if !heard.is_unsigned_goodbye {
+            self.goodbye_at = None;
+        } else if self.is_up() {
+            // Anyone can forge this goodbye, so it never prevents a first connection.
+            self.goodbye_at = Some(now.time);
+        }
         if heard.origin.is_in_group() {
             self.in_group_at = Some(now.time);
         }
@@ -125,32 +158,32 @@ impl Peer {
             (self.heard_at, self.lost_at, self.path) = (now.time, None, Some(heard.origin.meta));
             (self.form, self.secret_index) = (heard.form, heartbeat.secret_index);
         }
-        match &heartbeat.claim {
-            Some(claim) => self.note_signed(now, &heartbeat.node, claim, heard, events),
-            None if !heard.is_unsigned_goodbye => self.goodbye_at = None,
-            // Anyone can forge this goodbye, so it never prevents a first connection.
-            None if self.is_up() => self.goodbye_at = Some(now.time),
-            None => {}
-        }
     }
 
-    fn note_signed(
-        &mut self,
-        now: Now,
-        node: &NodeName,
-        claim: &Claim,
-        heard: &Heard<'_>,
-        events: &mut Vec<Event>,
-    ) {
-        if let Some(arrival) = self.window.note(now, node, claim, heard.verdict, events) {
-            events.extend(self.link.note(now, node, claim, arrival));
-        }
+    /// Two nodes use this name. Returns whether that has just become a problem.
+    fn note_twin(&mut self, now: Time, claim: &Claim, silence: Silence) -> bool {
+        self.shared.take_if(|(_, at)| now - *at > silence.silent);
+        let was_problem = self.is_shared_for_long();
+        let since = self.shared.map_or(now, |(since, _)| since);
+        self.shared = (!claim.is_leaving).then_some((since, now));
+        self.is_shared_for_long() && !was_problem
+    }
+
+    /// Notes what only a proven heartbeat and its copies can say.
+    fn note_proof(&mut self, now: Time, claim: &Claim, heard: &Heard<'_>) {
         if heard.verdict == Verdict::New {
-            self.goodbye_at = claim.is_leaving.then_some(now.time);
-            self.addresses.retain(|known| fields::lists(heard.listed, *known));
+            (self.goodbye_at, self.incarnation) =
+                (claim.is_leaving.then_some(now), Some(claim.signed.incarnation));
+            self.addresses.retain(|known| heard.fields.addresses().any(|listed| listed == *known));
         }
         if self.window.is_latest(claim) {
-            fields::add_proven(&mut self.addresses, heard.listed, heard.origin.meta.source.ip());
+            for address in
+                heard.fields.proven_by(heard.origin.meta.source.ip()).into_iter().flatten()
+            {
+                if self.addresses.len() < ADDRESSES && !self.addresses.contains(&address) {
+                    self.addresses.push(address);
+                }
+            }
         }
     }
 
@@ -171,13 +204,15 @@ impl Peer {
                 return (!was_up).then(|| Event::PeerConnected(node.clone()));
             }
             Report::Unreachable => {
-                (self.state, self.lost_at) = (State::Idle, None);
+                self.state = State::Idle;
                 self.failures.attempt_failed(now);
                 let is_expected = self.is_leaving() || self.failures.may_have_stopped();
                 return (!is_expected).then(|| Event::PeerUnreachable(node.clone()));
             }
             Report::Down => DisconnectReason::Closed,
             Report::TimedOut => DisconnectReason::TimedOut,
+            Report::Unresponsive => DisconnectReason::Unresponsive,
+            Report::Moved => DisconnectReason::Moved,
         };
         self.failures.connection_ended(now, now - self.up_since(now), reason);
         Some(self.disconnect(now, node, reason))
@@ -189,7 +224,7 @@ impl Peer {
         node: &NodeName,
         reason: DisconnectReason,
     ) -> Event {
-        (self.state, self.lost_at) = (State::Idle, Some(now));
+        (self.state, self.lost_at) = (State::Idle, (!self.is_leaving()).then_some(now));
         let reason = if self.is_leaving() { DisconnectReason::Left } else { reason };
         Event::PeerDisconnected { node: node.clone(), reason }
     }

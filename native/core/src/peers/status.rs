@@ -1,10 +1,9 @@
 //! The peers as users see them, and which of them have a problem now.
 
-use std::time::Duration;
-
 use super::{DAY, Peer, Peers, State};
 use crate::{
     NodeName, Now, Time,
+    pace::Silence,
     status::{Census, PeerProblem, PeerState, PeerStatus, Problem, Readiness},
 };
 
@@ -34,7 +33,7 @@ impl Peers {
     pub(crate) fn census(
         &self,
         now: Time,
-        recent: Duration,
+        silence: Silence,
         interface: impl Fn(u32) -> Option<String>,
     ) -> Census {
         let states = PeerState::NAMES.iter().map(|name| (*name, 0)).collect();
@@ -48,13 +47,13 @@ impl Peers {
                 continue;
             }
             // A node that was killed is gone at once, however lately it was heard.
-            if now - peer.heard_at <= recent && !peer.is_missed() {
+            if now - peer.heard_at <= silence.silent && peer.lost_at.is_none() {
                 census.heard += 1;
                 census.unconnected += usize::from(!peer.is_up());
             } else if !peer.is_up() {
                 continue;
             }
-            for (problem, since) in peer.problems(now, recent) {
+            for (problem, since) in peer.problems(now, silence) {
                 if census.problems.iter().filter(|other| other.problem == problem).count()
                     < REPORTED
                 {
@@ -69,8 +68,8 @@ impl Peers {
 
 impl Peer {
     /// Its problems. Those of the connection come with their beginning.
-    fn problems(&self, now: Time, recent: Duration) -> Vec<(Problem, Time)> {
-        if now - self.heard_at > recent {
+    fn problems(&self, now: Time, silence: Silence) -> Vec<(Problem, Time)> {
+        if now - self.heard_at > silence.silent {
             return vec![(Problem::Silent, now)];
         }
         // Only signed heartbeats say anything about the link.
@@ -78,9 +77,13 @@ impl Peer {
             return self.connection_problem(now).into_iter().collect();
         }
         let of_link = [
-            (Problem::NameShared, self.window.shared_at.is_some_and(|at| now - at <= recent)),
+            (
+                Problem::NameShared,
+                self.is_shared_for_long()
+                    && self.shared.is_some_and(|(_, at)| now - at <= silence.overdue),
+            ),
             (Problem::Clock, self.link.has_wrong_clock()),
-            (Problem::Lossy, self.link.is_lossy(now, recent)),
+            (Problem::Lossy, self.link.is_lossy(now, silence.silent)),
         ];
         let of_link = of_link.into_iter().filter_map(|(problem, is)| is.then_some((problem, now)));
         of_link.chain(self.connection_problem(now)).collect()
@@ -120,7 +123,8 @@ impl Peer {
             total: link.map(|link| link.total),
             clock_off_ms: link.map(|link| link.off_ms),
             is_unreachable: self.failures.is_unreachable(),
-            shared_ago: self.window.shared_at.map(|at| now - at),
+            shared_ago: self.shared.map(|(_, at)| now - at),
+            lost_ago: self.lost_at.map(|at| now - at),
         }
     }
 }

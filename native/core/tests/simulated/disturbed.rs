@@ -159,9 +159,10 @@ fn a_day_of_disturbances_is_a_log_that_a_person_can_read() {
         disturbed.disturb(secs(86_400));
         let mut lines: BTreeMap<&str, usize> = BTreeMap::new();
         let events = disturbed.cluster.events.iter().filter(|(n, _)| *n == WATCHED);
-        // Elixir probes the peer, and logs the cause. Each stable connection has its two lines.
+        // Elixir acts on the first two. Each stable connection has its two lines.
         let is_line = |event: &&Event| {
-            !["probe_due", "peer_connected", "peer_disconnected"].contains(&event.name())
+            !["probe_due", "addresses_replaced", "peer_connected", "peer_disconnected"]
+                .contains(&event.name())
         };
         for event in events.map(|(_, event)| event).filter(is_line) {
             *lines.entry(event.name()).or_default() += 1;

@@ -140,3 +140,46 @@ fn a_recording_from_before_the_host_slept_is_refused() {
     assert!(matches!(hear(at(6, 28_801), heartbeat(28_801)), Received::Peer(_)));
     assert_eq!(sleeper.take_events(), [], "the peer's clock wasn't set");
 }
+
+#[test]
+fn outages_in_a_row_and_heartbeats_that_were_not_sent_to_us_are_no_loss() {
+    let mut cluster = pair();
+    for _ in 0..10 {
+        cluster.split(|host| host);
+        cluster.pass(secs(10));
+        cluster.split(|_| 0);
+        cluster.pass(secs(10));
+    }
+    cluster.no_multicast = true;
+    for seeds in [&[0][..], &[]].into_iter().cycle().take(40) {
+        cluster.set_seeds(1, seeds);
+        cluster.pass(secs(3));
+    }
+    let peer = cluster.peer(0);
+    assert!(peer.total.is_some_and(|total| total.missing > 50));
+    assert_eq!(peer.loss.map(|loss| loss.missing), Some(0));
+}
+
+#[test]
+fn a_node_that_was_frozen_blames_no_clock() {
+    for seconds in [20, 59, 61, 600] {
+        let mut cluster = pair();
+        cluster.freeze(0, secs(seconds));
+        cluster.forget();
+        cluster.wait_for("they hear each other", secs(5), Cluster::have_all_heard);
+        let status = cluster.beams[0].node.status(cluster.moment(0));
+        assert!(status.last_refused.is_empty() && problems(&cluster).is_empty(), "{seconds} s");
+    }
+}
+
+#[test]
+fn connections_that_kept_ending_are_no_problem_once_one_is_stable() {
+    let mut cluster = pair();
+    for _ in 0..4 {
+        cluster.pass(secs(14));
+        cluster.report(0, 1, Report::Down);
+    }
+    cluster.pass(secs(5));
+    assert_eq!(problems(&cluster), ["unstable"]);
+    cluster.wait_for("it is over", secs(15), |cluster| problems(cluster).is_empty());
+}

@@ -30,7 +30,7 @@ fn a_broken_connection_is_made_again_at_once() {
 }
 
 #[test]
-fn a_connection_that_keeps_breaking_causes_no_more_heartbeats_and_few_lines() {
+fn a_connection_that_keeps_breaking_causes_no_more_than_a_search_and_few_lines() {
     let mut cluster = settled(2, 1);
     let (began, before) = (cluster.now, cluster.sent());
     while cluster.now < began + secs(300) {
@@ -38,7 +38,7 @@ fn a_connection_that_keeps_breaking_causes_no_more_heartbeats_and_few_lines() {
         cluster.wait_for("they are connected", secs(10), Cluster::is_full_mesh);
     }
     let sent = cluster.sent() - before;
-    assert!(sent < 280, "{sent} heartbeats, of which 240 were scheduled");
+    assert!(sent < 2 * 8 * 300, "{sent} heartbeats");
     assert!(cluster.losses(0).len() <= 10, "{:?}", cluster.losses(0));
 }
 
@@ -73,6 +73,7 @@ fn a_connection_that_keeps_ending_stays_down_for_four_seconds() {
 fn a_peer_that_is_back_ends_that_wait_whether_attempts_failed_or_it_was_not_heard() {
     for reports in [&[Report::Unreachable, Report::Connected][..], &[Report::Connected]] {
         let mut cluster = flapping();
+        cluster.pass(millis(300));
         reports.iter().for_each(|report| cluster.report(0, 2, *report));
         cluster.wait_for("n0 has n1", millis(5), |c| c.connected.contains(&(0, 1)));
     }
@@ -81,6 +82,7 @@ fn a_peer_that_is_back_ends_that_wait_whether_attempts_failed_or_it_was_not_hear
 #[test]
 fn a_peer_that_dies_during_that_wait_is_dialled_once_and_is_no_problem() {
     let mut cluster = flapping();
+    cluster.pass(millis(300));
     cluster.stop(1);
     cluster.pass(secs(1));
     cluster.forget();

@@ -24,10 +24,8 @@ pub fn packet(input: &[u8]) {
 
 fn listing(listed: &[u8]) {
     let source = [10, 0, 0, 1];
-    let mut proven = Vec::new();
-    fields::add_proven(&mut proven, listed, source.into());
-    if let Some(first) = proven.first() {
-        assert_eq!(*first, std::net::IpAddr::from(source));
+    if let [Some(ipv4), _] = fields::Fields::read(listed).proven_by(source.into()) {
+        assert_eq!(ipv4, std::net::IpAddr::from(source));
         assert!(listed.windows(4).any(|octets| octets == source), "the source isn't listed");
     }
     let config = Config { secrets: vec![Secret(SECRET.to_vec())], ..Config::default() };

@@ -39,6 +39,9 @@ pub(crate) struct Node {
     pub(crate) knows: usize,
     connected: f64,
     connected_at: Time,
+    /// When it lost peers, and how many of them it hasn't heard since.
+    lost_at: Time,
+    missed: usize,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -57,10 +60,13 @@ pub(crate) enum Disturbance {
     Heal,
     /// All nodes lose a connection at the same moment, as when a node crashes.
     Crash,
+    /// Half of the nodes die at the same moment.
+    Halving,
 }
 
 impl Disturbance {
-    pub(crate) const ALL: [Self; 4] = [Self::Newcomer, Self::Start, Self::Heal, Self::Crash];
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Newcomer, Self::Start, Self::Heal, Self::Crash, Self::Halving];
 }
 
 impl Storm {
@@ -73,6 +79,8 @@ impl Storm {
             knows: 0,
             connected: 0.0,
             connected_at: Time::ZERO,
+            lost_at: Time::ZERO,
+            missed: 0,
         };
         Self {
             now: Time::ZERO,
@@ -101,7 +109,12 @@ impl Storm {
             Disturbance::Start => storm.start_all(size, Duration::from_secs(1)),
             Disturbance::Crash => {
                 storm.settle(size);
-                storm.burst_all();
+                storm.lose(|_| 1);
+            }
+            Disturbance::Halving => {
+                storm.settle(size);
+                storm.split(size / 2);
+                storm.nodes[size / 2..].iter_mut().for_each(|node| node.pace.stop());
             }
             Disturbance::Heal => {
                 storm.settle(size);
@@ -148,15 +161,17 @@ impl Storm {
             // The parts have known each other completely.
             let lost = others(n).len();
             (node.known_to, node.knows) = (node.known_to - lost, node.knows - lost);
-            node.connect(self.now);
         }
-        self.burst_all();
+        self.lose(|n| others(n).len());
     }
 
-    /// Every node has lost a stable connection.
-    fn burst_all(&mut self) {
+    /// Every node has lost this many peers without a goodbye.
+    fn lose(&mut self, peers: impl Fn(usize) -> usize) {
         for n in 0..self.nodes.len() {
-            self.nodes[n].pace.burst(self.now, &mut self.rng);
+            let node = &mut self.nodes[n];
+            (node.lost_at, node.missed) = (self.now, peers(n));
+            node.connect(self.now);
+            node.pace.lost(self.now, true, &mut self.rng);
             self.schedule(n);
         }
     }
@@ -188,6 +203,9 @@ impl Storm {
         let node = &mut self.nodes[n];
         node.connect(self.now);
         node.pace.sent(self.now, &mut self.rng);
+        if node.missed > 0 {
+            node.pace.search(self.now, self.now - node.lost_at);
+        }
         *self.sent.last_mut().expect("this second") += 1;
         self.schedule(n);
         for segment in 0..self.nodes.len().div_ceil(SEGMENT) {
@@ -207,7 +225,7 @@ impl Storm {
                 self.nodes[from].known_to += 1;
                 let node = &mut self.nodes[to];
                 let due = node.pace.due();
-                node.knows += 1;
+                (node.knows, node.missed) = (node.knows + 1, node.missed.saturating_sub(1));
                 node.connect(self.now);
                 node.pace.answer(self.now, &mut self.rng);
                 if node.pace.due() != due {

@@ -20,10 +20,11 @@ use crate::poller::{INTERFACES, Poller};
 /// Bytes of `nlmsghdr` and `rtmsg`, which the attributes of a route follow.
 const HEADERS: usize = 16 + 12;
 
-/// rtnetlink(7) groups. IPv4 groups are routed, by rules that a VPN may change. IPv6 groups aren't.
-const CHANGES_V4: libc::c_int =
-    libc::RTMGRP_LINK | libc::RTMGRP_IPV4_IFADDR | libc::RTMGRP_IPV4_ROUTE | libc::RTMGRP_IPV4_RULE;
-const CHANGES_V6: libc::c_int = libc::RTMGRP_LINK | libc::RTMGRP_IPV6_IFADDR;
+/// rtnetlink(7) groups. The distribution may use the other family's addresses.
+const CHANGES_V6: libc::c_int =
+    libc::RTMGRP_LINK | libc::RTMGRP_IPV4_IFADDR | libc::RTMGRP_IPV6_IFADDR;
+/// IPv4 groups are routed, by rules that a VPN may change.
+const CHANGES_V4: libc::c_int = CHANGES_V6 | libc::RTMGRP_IPV4_ROUTE | libc::RTMGRP_IPV4_RULE;
 
 /// A netlink socket that is readable once something has changed.
 pub(crate) type InterfaceMonitor = OwnedFd;

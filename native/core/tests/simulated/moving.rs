@@ -1,0 +1,55 @@
+//! When the address of a host counts as replaced.
+
+use native_gossip_core::{Config, Event, Report};
+
+use crate::simulation::{
+    Cluster,
+    machine::{Machine, ip},
+    millis, secs, settled,
+};
+
+/// What a node reports as replaced if its host has these addresses, one list after the other.
+fn replaced(steps: &[&[(u32, &str)]]) -> Vec<String> {
+    let mut me = Machine::new("me@here", Config::default(), &[]);
+    for addresses in steps {
+        me.wire.addresses = addresses.iter().map(|(index, text)| (*index, ip(text))).collect();
+        me.pass(secs(5));
+    }
+    let lost = |event| if let Event::AddressesReplaced(lost) = event { lost } else { Vec::new() };
+    me.node.take_events().into_iter().flat_map(lost).map(|lost| lost.to_string()).collect()
+}
+
+const OLD: (u32, &str) = (2, "10.0.0.1");
+const NEW: (u32, &str) = (2, "10.0.0.9");
+const BRIDGE: (u32, &str) = (3, "172.17.0.1");
+
+#[test]
+fn an_address_is_replaced_whether_the_new_one_comes_before_or_with_or_after_its_loss() {
+    assert_eq!(replaced(&[&[OLD], &[NEW]]), [OLD.1]);
+    assert_eq!(replaced(&[&[OLD], &[], &[(7, NEW.1)]]), [OLD.1]);
+    assert_eq!(replaced(&[&[OLD], &[OLD, NEW], &[NEW]]), [OLD.1]);
+    assert_eq!(replaced(&[&[OLD], &[NEW], &[OLD]]), [OLD.1, NEW.1]);
+}
+
+#[test]
+fn an_address_that_is_merely_gone_is_not() {
+    let histories: [&[&[_]]; 5] = [
+        &[&[OLD], &[], &[OLD]],
+        &[&[OLD, NEW], &[NEW]],
+        &[&[OLD], &[OLD, BRIDGE], &[BRIDGE]],
+        &[&[OLD, BRIDGE], &[], &[BRIDGE], &[OLD, BRIDGE]],
+        &[&[OLD], &[(2, "169.254.3.4"), (2, "fd00::1")]],
+    ];
+    for history in histories {
+        assert_eq!(replaced(history), [""; 0], "{history:?}");
+    }
+}
+
+#[test]
+fn a_host_that_has_moved_dials_all_its_peers_at_once_without_hearing_them() {
+    let mut cluster = settled(6, 1);
+    cluster.no_multicast = true;
+    cluster.connected.retain(|(one, other)| *one != 0 && *other != 0);
+    (1..6).for_each(|peer| cluster.report(0, peer, Report::Moved));
+    cluster.wait_for("it is whole", millis(1), Cluster::is_full_mesh);
+}
