@@ -33,6 +33,10 @@ defmodule NativeGossip.Dev.Encounters do
   def changed_at,
     do: Enum.max([0 | for({_, _, at} <- GenServer.call(__MODULE__, :notes), do: at)])
 
+  @doc "The nodes that this one has lost so far."
+  @spec lost :: [node]
+  def lost, do: for({:lost, node, _at} <- GenServer.call(__MODULE__, :notes), do: node)
+
   @spec now :: integer
   def now, do: System.os_time(:millisecond)
 

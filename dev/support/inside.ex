@@ -66,6 +66,11 @@ defmodule NativeGossip.Dev.Inside do
   @spec keep([atom], map, map, nil) :: term
   def keep(_event, measurements, _metadata, nil), do: Process.put(:gauges, measurements)
 
+  @doc "The connected nodes that answer within 300 ms."
+  @spec answering :: [node]
+  def answering,
+    do: for({:ok, node} <- :erpc.multicall(Node.list(), :erlang, :node, [], 300), do: node)
+
   @spec stop_cluster :: :ok
   def stop_cluster, do: Supervisor.stop(__MODULE__)
 

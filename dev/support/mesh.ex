@@ -2,7 +2,7 @@ defmodule NativeGossip.Dev.Mesh do
   @moduledoc """
   Who is connected to whom, among several nodes.
   """
-  alias NativeGossip.Dev.{Await, Beam}
+  alias NativeGossip.Dev.{Await, Beam, Inside}
 
   @type t :: %{node => [node]}
 
@@ -22,6 +22,17 @@ defmodule NativeGossip.Dev.Mesh do
   def await(beams, options \\ []) do
     Await.until("the nodes are a full mesh", fn -> seen(beams) end, &full?/1, options)
   end
+
+  @doc "Whether every node gets an answer from every other one. A dead connection stays listed until its ticks time out."
+  @spec answering?([Beam.t()]) :: boolean
+  def answering?(beams) do
+    answers = Beam.call_all(beams, Inside, :answering, [])
+    Enum.all?(answers, &(length(&1) == length(beams) - 1))
+  end
+
+  @spec await_answers([Beam.t()], keyword) :: true
+  def await_answers(beams, options \\ []),
+    do: Await.until("all nodes answer each other", fn -> answering?(beams) end, & &1, options)
 
   @doc "Waits until none of these nodes is connected to anybody."
   @spec await_none([Beam.t()]) :: t

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Native do
   @moduledoc false
   # The NIFs. `NativeGossip.Topology.Loop` serves a loop; other processes only call functions that never wait.
-  # So only that process may call `status/1`, `peers/1` and `dialable/2`.
+  # So only that process may call `status/1`, `peers/1`, `roll_call/1` and `dialable/2`.
   # A module with NIFs can't be reloaded while it is loaded, so this one contains little but stubs.
 
   # The compiler would load it before cargo has built the library.
@@ -11,8 +11,9 @@ defmodule NativeGossip.Native do
   @typedoc "A loop: a node of the protocol with its socket."
   @opaque t :: reference
 
-  @typedoc "`:watched` is like `:connected`, with a :nodedown to come. `:timed_out` is like `:down`, because the ticks of the connection timed out."
-  @type outcome :: :connected | :watched | :unreachable | :down | :timed_out
+  @typedoc "`:watched` is like `:connected`, with a :nodedown to come. The last three are like `:down`, with its reason."
+  @type outcome ::
+          :connected | :watched | :unreachable | :down | :timed_out | :down_after | :new_address
 
   @doc """
   Opens a loop with options from `NativeGossip.Options.validate!/2`. The first call of `serve/4` opens its socket.
@@ -56,6 +57,10 @@ defmodule NativeGossip.Native do
 
   @spec peers(t) :: [map]
   def peers(_loop), do: :erlang.nif_error(:not_loaded)
+
+  @doc "The connected peers with the time since each was heard. With `down_after`, late ones are asked for a heartbeat."
+  @spec roll_call(t) :: [{node, ms :: non_neg_integer}]
+  def roll_call(_loop), do: :erlang.nif_error(:not_loaded)
 
   @doc """
   Where a peer has proved to be; nil unless it is heard.

@@ -101,6 +101,12 @@ defmodule NativeGossip.Options do
       default: 5_000,
       doc: "longest pause between two heartbeats in ms; the pauses are random"
     ],
+    down_after: [
+      type: {:integer, 2_000..3_600_000},
+      default: nil,
+      doc:
+        "disconnect a peer after this many ms without a heartbeat or any other sign of life, instead of waiting for `net_ticktime`"
+    ],
     max_peers: [
       type: {:integer, 1..100_000},
       default: 4_096,
@@ -163,6 +169,7 @@ defmodule NativeGossip.Options do
           seeds: [{:inet.ip_address() | String.t(), :inet.port_number()}],
           resolve: boolean,
           heartbeat_interval: pos_integer,
+          down_after: pos_integer | nil,
           max_peers: pos_integer,
           receive_limit: pos_integer,
           warn_unnamed: boolean,

@@ -13,6 +13,7 @@ defmodule NativeGossip.Peer do
   | `cause` | why connecting fails, as the code of a `NativeGossip.Finding`; nil until a probe has run |
   | `hidden` | whether it is connected as a hidden node |
   | `heard_ms` | time since its last heartbeat |
+  | `lost_ms` | time since its connection ended without a goodbye; nil once it is heard again |
   | `address`, `port`, `interface` | where that came from. `interface` is nil if the OS doesn't say |
   | `heartbeat_form` | `:sealed`, `:signed`, `:plain`, or `:sealed_unsigned` for a stock node with a secret |
   | `secret` | the position of its secret in the `secret` option, starting at 1 |
@@ -42,7 +43,8 @@ defmodule NativeGossip.Peer do
     :missing,
     :clock_ms
   ]
-  defstruct @enforce_keys ++ [cause: nil, hidden: false, unreachable: false, shared_ms: nil]
+  defstruct @enforce_keys ++
+              [cause: nil, hidden: false, unreachable: false, shared_ms: nil, lost_ms: nil]
 
   @typedoc "A state without its details."
   @type state_name ::
@@ -82,6 +84,7 @@ defmodule NativeGossip.Peer do
           missing: non_neg_integer | nil,
           clock_ms: integer | nil,
           shared_ms: non_neg_integer | nil,
+          lost_ms: non_neg_integer | nil,
           hidden: boolean
         }
 

@@ -43,7 +43,7 @@ defmodule NativeGossip.Telemetry do
   | `probe` | a `NativeGossip.Probe.Result` |
   | `off_ms`, `by_ms` | how far a clock is ahead of ours, and how far it was set ahead |
   | `step`, `code`, `text` | the system call that failed, the OS error number and its message |
-  | `reason` of a disconnect | `:left`, `:connection_closed` or `:net_tick_timeout`. With a custom `connect` or `list_nodes`, also `:silent` if its heartbeats stopped |
+  | `reason` of a disconnect | `:left`, `:connection_closed`, `:net_tick_timeout`, `:down_after` or `:new_address`. With a custom `connect` or `list_nodes`, also `:silent` if its heartbeats stopped |
   | `wanted`, `reason` | an entry of `multicast_if` (`{:name, name}` or `{:address, address}`), and why it is unusable |
   | `failing`, `missing`, `of`, `some` | how many seeds or interfaces fail, out of how many, and the first three |
   | `awaited`, `outcome`, `alive` | the `:nodes` option, `:ok` or `:error`, and whether this node has a name |

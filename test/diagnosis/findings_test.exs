@@ -33,7 +33,7 @@ defmodule NativeGossip.FindingsTest do
 
   test "every event, fault, refusal and cause has a sentence without gaps" do
     rust = Native.names()
-    assert rust.events -- Events.names() == [:probe_due]
+    assert rust.events -- Events.names() == [:probe_due, :addresses_replaced]
     causes = Table.codes(:connection)
 
     events =
@@ -83,7 +83,7 @@ defmodule NativeGossip.FindingsTest do
 
   defp codes(status) do
     status = struct(Status, [interval_ms: 5_000, faults: []] ++ status)
-    facts = %{failing: %{}, problems: [], hidden: [], alone?: true}
+    facts = %{failing: %{}, problems: [], hidden: [], twin: nil, alone?: true}
     Enum.map(Rules.of_topology(status, facts, []), & &1.code)
   end
 

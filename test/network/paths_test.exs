@@ -12,9 +12,6 @@ defmodule NativeGossip.Network.PathsTest do
 
   defp broadcasts(beam), do: Map.new(Lan.status(beam).memberships, &{&1.name, &1.broadcast})
 
-  defp await_sent(beam, count),
-    do: Await.until("it has sent", fn -> Lan.status(beam).counters.sent end, &(&1 >= count))
-
   defp add_bridges(host, count) do
     commands =
       for n <- 1..count,
@@ -58,7 +55,7 @@ defmodule NativeGossip.Network.PathsTest do
     [one, _] = beams = Enum.map(hosts, &start/1)
 
     Mesh.await(beams)
-    await_sent(one, 15)
+    Lan.await_heartbeats(one, 15)
     assert [%{name: "eth0", joined: true} | _] = memberships = Lan.status(one).memberships
     assert Enum.count(memberships, & &1.joined) == 20
     assert {Lan.lines(one, :warning), Lan.warnings(one)} == {[], []}

@@ -4,7 +4,7 @@ defmodule NativeGossip.Test.Lan do
 
   The nodes have Erlang's default settings. A test that has to prove who dialled passes `connect_all: false`.
   """
-  alias NativeGossip.Dev.{Beam, Epmd, Inside}
+  alias NativeGossip.Dev.{Await, Beam, Encounters, Epmd, Inside}
   alias NativeGossip.Test.{Network, Requirement}
 
   @epmd_port 4369
@@ -66,6 +66,21 @@ defmodule NativeGossip.Test.Lan do
     options = Keyword.merge([cluster: "app", secret: "the secret of this test"], options)
     :ok = Beam.call(beam, Inside, :start_application, [[{NativeGossip, options}]])
     beam
+  end
+
+  @doc "Makes the node take note of the connections that it loses from now on."
+  @spec count_losses(Beam.t()) :: :ok
+  def count_losses(beam), do: Beam.call(beam, Encounters, :start, [])
+
+  @spec losses(Beam.t()) :: [node]
+  def losses(beam), do: Beam.call(beam, Encounters, :lost, [])
+
+  @doc "Waits until the node has sent this many more heartbeats."
+  @spec await_heartbeats(Beam.t(), pos_integer) :: pos_integer
+  def await_heartbeats(beam, count) do
+    sent = fn -> Beam.call(beam, NativeGossip, :counters, [:lan]).sent end
+    enough = sent.() + count
+    Await.until("it has sent #{count} heartbeats", sent, &(&1 >= enough))
   end
 
   @doc "The status of the topology called `lan`."

@@ -44,6 +44,7 @@ defmodule NativeGossip.Diagnosis.Rules do
 
   def of_event({:fault_raised, fault}), do: Finding.new(fault.fault, explain(fault))
   def of_event({:option_warning, fields}), do: Finding.new(fields.warning, fields)
+  def of_event({:twin_awaited, fields}), do: Finding.new(:twin, Map.put(fields, :waiting, true))
   def of_event({:peer_unreachable, fields}), do: Finding.new(:not_connected, fields)
   def of_event({:connect_failed, fields}), do: Probe.finding(fields.probe)
 
@@ -82,6 +83,7 @@ defmodule NativeGossip.Diagnosis.Rules do
 
     findings =
       Enum.flat_map(events, &List.wrap(of_event(&1))) ++
+        of_twin(facts.twin, status.node) ++
         Enum.flat_map(Map.values(facts.failing), &of_failure(&1, facts.failing)) ++
         Enum.map(facts.problems, &Finding.new(&1.problem, [node: &1.peer.name] ++ facts(&1))) ++
         Enum.map(Enum.take(hidden, 32), &Finding.new(:hidden, node: &1))
@@ -122,14 +124,17 @@ defmodule NativeGossip.Diagnosis.Rules do
       else: findings
   end
 
-  defp refusals(status, facts) do
-    events =
-      for {cause, last} <- status.last_refused,
-          recent?(last.ms, status.interval_ms),
-          do: {:packets_refused, Map.merge(last, %{cause: cause, alone: facts.alone?})}
+  defp of_twin(nil, _node), do: []
+  defp of_twin(twin, node), do: [Finding.new(:name_shared, node: node), Finding.new(:twin, twin)]
 
-    twins = for {_, %{cause: :twin}} <- events, do: {:name_shared, %{node: status.node}}
-    twins ++ events
+  # The core knows better whether a twin is still there. Its first heartbeat may look like a recording.
+  defp refusals(%{last_refused: refused} = status, facts) do
+    twin = with %{source: {address, _port}} <- refused[:twin], do: address
+
+    for {cause, %{source: {address, _port}} = last} <- refused,
+        recent?(last.ms, status.interval_ms) and
+          not (cause in [:twin, :replayed] and address == twin),
+        do: {:packets_refused, Map.merge(last, %{cause: cause, alone: facts.alone?})}
   end
 
   defp facts(%{problem: :clock, peer: peer}), do: clock(peer.clock_ms)

@@ -48,7 +48,14 @@ defmodule NativeGossip.Diagnosis.Snapshot do
       Enum.split_with(fields.problems, &(&1.problem in [:unreachable, :unstable]))
 
     failing = Map.new(failing, &{&1.peer.name, with_probe(&1)})
-    facts = %{failing: failing, problems: others, hidden: hidden, alone?: fields.heard == 0}
+
+    facts = %{
+      failing: failing,
+      problems: others,
+      hidden: hidden,
+      alone?: fields.heard == 0,
+      twin: fields.twin
+    }
 
     %{
       status: %{status | findings: Rules.of_topology(status, facts, warnings)},

@@ -282,6 +282,10 @@ defmodule NativeGossip.Diagnosis.Table do
   def advice(:unknown_option, %{suggestion: option}) when option != nil,
     do: "Did you mean #{inspect(option)}?"
 
+  def advice(:twin, %{waiting: true}),
+    do:
+      "It is older, so this node waits until it is gone. Unless a deploy replaces it, rename one of them"
+
   def advice(code, %{resolver: :erl_epmd}) when code in [:name_unresolved, :name_loopback],
     do:
       "For the option resolve, this VM needs the flag -epmd_module Elixir.NativeGossip.Epmd, in a release in rel/vm.args.eex"

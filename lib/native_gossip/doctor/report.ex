@@ -34,7 +34,7 @@ defmodule NativeGossip.Doctor.Report do
     found =
       of_status(facts) ++
         Enum.flat_map(needed(facts), &of_interface(&1, facts.status.socket.target, remote)) ++
-        of_names(facts.nodes) ++ of_probes(facts, local) ++ of_exchange(facts)
+        of_twins(facts) ++ of_names(facts.nodes) ++ of_probes(facts, local) ++ of_exchange(facts)
 
     # A doctor's own loop also hears the node that is alone.
     alone? = remote == [] and length(local) <= if(facts.status.node, do: 0, else: 1)
@@ -76,6 +76,12 @@ defmodule NativeGossip.Doctor.Report do
   defp of_interface(_interface, _target, _remote), do: []
 
   defp error(posix), do: [text: inspect(posix), posix: posix]
+
+  # A node only warns after a minute, which is longer than the doctor listens.
+  defp of_twins(%{nodes: peers, seconds: seconds}) do
+    for %{shared_ms: ms} = peer when ms <= 1_000 * seconds <- peers,
+        do: Finding.new(:name_shared, node: peer.name)
+  end
 
   defp of_names(peers) do
     case peers |> Enum.map(& &1.name) |> Enum.split_with(&Probe.long?/1) do

@@ -19,7 +19,9 @@ defmodule NativeGossip.Output.Log do
     left: "it left",
     connection_closed: "the connection closed",
     net_tick_timeout: "ticks timed out",
-    silent: "its heartbeats stopped"
+    silent: "its heartbeats stopped",
+    down_after: "no sign of life for the time of the option down_after",
+    new_address: "this host has a new address"
   ]
 
   @typedoc "What the log last said about something, how many lines it took so far, and when."
@@ -58,8 +60,8 @@ defmodule NativeGossip.Output.Log do
 
   @spec filter(:logger.log_event(), nil) :: :stop | :ignore
   def filter(%{meta: %{mfa: {Cluster.Logger, _, _}}, msg: {:string, line}}, nil) do
-    attempt? =
-      String.contains?(IO.chardata_to_string(line), ["] connected to ", "] unable to connect to "])
+    attempts = ["] connected to ", "] unable to connect to ", "] disconnected from "]
+    attempt? = String.contains?(IO.chardata_to_string(line), attempts)
 
     if Process.get(__MODULE__) && attempt?, do: :stop, else: :ignore
   end

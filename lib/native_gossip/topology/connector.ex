@@ -63,6 +63,19 @@ defmodule NativeGossip.Topology.Connector do
       :erlang.raise(kind, reason, __STACKTRACE__)
   end
 
+  @doc "Calls the topology's `disconnect` in a process of its own. The :nodedown reports the outcome."
+  @spec disconnect(State.t(), node) :: pid
+  def disconnect(%State{} = cluster, node) do
+    Process.spawn(__MODULE__, :disconnecting, [cluster, node], priority: :high)
+  end
+
+  @doc false
+  @spec disconnecting(State.t(), node) :: :ok | {:error, term}
+  def disconnecting(%State{topology: topology} = cluster, node) do
+    Log.drop_libcluster_lines()
+    Cluster.Strategy.disconnect_nodes(topology, cluster.disconnect, cluster.list_nodes, [node])
+  end
+
   @doc "Calls the topology's `connect`."
   @spec connect({module, atom, list}, node) :: term
   def connect({module, function, arguments}, node) do

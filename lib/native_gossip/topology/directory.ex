@@ -55,6 +55,10 @@ defmodule NativeGossip.Topology.Directory do
     ArgumentError -> nil
   end
 
+  @spec take(entry, key :: term) :: term
+  def take(entry, key),
+    do: with([{^key, value}] <- :ets.take(entry.table, key), do: value, else: ([] -> nil))
+
   # A warning if a running topology already finds the same nodes.
   defp duplicate(options) do
     case Enum.find(all(), &(&1.fingerprint == fingerprint(options))) do

@@ -1,6 +1,6 @@
 defmodule NativeGossip.Topology.Distribution do
   @moduledoc false
-  # How this VM connects to other nodes. It only reads settings, so it never waits for net_kernel.
+  # How this VM connects to other nodes. It never waits for net_kernel.
 
   @doc "How long Erlang waits for each step of a connection, in ms."
   @spec setup_time() :: integer
@@ -27,6 +27,36 @@ defmodule NativeGossip.Topology.Distribution do
       {{:ok, [[name | _] | again]}, otp} when again == [] or otp >= "27" -> "#{name}"
       _default -> "inet_tcp"
     end
+  end
+
+  @doc "A number that grows whenever the connection to a node receives something; nil if there is none."
+  @spec received(node) :: non_neg_integer | nil
+  def received(node), do: connection(node)[:in]
+
+  @doc "The address of this host that each connection uses. With TLS, only the other end's address leads to its socket."
+  @spec local_addresses() :: %{node => :inet.ip_address() | nil}
+  def local_addresses do
+    by_peer =
+      for socket <- Port.list(),
+          Port.info(socket, :name) == {:name, ~c"tcp_inet"},
+          {{:ok, peer}, {:ok, {ours, _port}}} <- [
+            {:inet.peername(socket), :inet.sockname(socket)}
+          ],
+          into: %{},
+          do: {peer, ours}
+
+    for node <- Node.list(:connected),
+        {:net_address, peer, _host, _protocol, _family} <- [connection(node)[:address]],
+        into: %{},
+        do: {node, by_peer[peer]}
+  end
+
+  # `node_info/1` isn't documented. It asks the connection's own process.
+  defp connection(node) do
+    with {:ok, info} <- :net_kernel.node_info(node),
+         :up <- info[:state],
+         do: info,
+         else: (_ -> [])
   end
 
   @doc "Whether this node is hidden. The persistent term isn't documented, but also covers `:net_kernel.start/2`."

@@ -24,6 +24,9 @@ defmodule NativeGossip.Topology.Loop do
   # In ms. A loop that has a scheduler answers within a few.
   @timeout 5_000
 
+  # Events that are tasks for a helper, and not for the log.
+  @helpers %{probe_due: :prober, addresses_replaced: :watchdog}
+
   @doc """
   Like `Native.open/2`, but raises a readable error that starts with `failed`, and keeps the secret out of it.
   `failed` is lazy, because outside a release, loading `Inspect` would delay the first heartbeat by 15 ms.
@@ -97,6 +100,8 @@ defmodule NativeGossip.Topology.Loop do
   # A timeout of 0 means: once there are no more messages.
   @impl GenServer
   def init(entry) do
+    # Between two slices it needs a normal scheduler, and heartbeats must not wait in a long run queue.
+    Process.flag(:priority, :high)
     Directory.put(entry, :loop, self())
     {:ok, %{entry: entry, watch: {:unnamed_since, now()}}, 0}
   end
@@ -156,8 +161,8 @@ defmodule NativeGossip.Topology.Loop do
     watch
   end
 
-  defp pass_on({:probe_due, _fields} = event, entry),
-    do: GenServer.cast(Directory.get(entry, :prober), event)
+  defp pass_on({name, _fields} = event, entry) when is_map_key(@helpers, name),
+    do: GenServer.cast(Directory.get(entry, @helpers[name]), event)
 
   defp pass_on(event, entry), do: Reporter.report(entry, event)
 

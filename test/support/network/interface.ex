@@ -65,6 +65,13 @@ defmodule NativeGossip.Test.Network.Interface do
     add_route(host, lan)
   end
 
+  @doc "Replaces its IPv4 address on LAN 0, as a new lease does."
+  @spec renumber(Host.t(), String.t()) :: :ok
+  def renumber(host, address) do
+    Namespace.ip(host.enter, ["address flush dev eth0" | address_commands(host, 0, address)])
+    add_route(host, 0)
+  end
+
   @doc """
   The same host with an address on `lo` too, by which it is then called: these others find it there,
   whatever becomes of its address on LAN 0.

@@ -38,6 +38,18 @@ defmodule Cluster.Strategy do
     if failed == [], do: :ok, else: {:error, failed}
   end
 
+  @doc "Disconnects those of `nodes` that `list_nodes` lists."
+  @spec disconnect_nodes(atom, mfa, mfa, [node]) :: :ok when mfa: {module, atom, [term]}
+  def disconnect_nodes(topology, disconnect, list_nodes, nodes) do
+    listed = call(list_nodes, [])
+
+    for node <- nodes,
+        node in listed and call(disconnect, [node]) == true,
+        do: Logger.info(topology, "disconnected from #{inspect(node)}")
+
+    :ok
+  end
+
   defp attempt(topology, connect, node) do
     started = System.monotonic_time()
 

@@ -1,0 +1,58 @@
+defmodule NativeGossip.Network.NewAddressTest do
+  @moduledoc "A host gets a new address. Erlang's ticks would take a minute to notice, which no test here waits for."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
+  alias NativeGossip.Test.{Lan, Tls}
+  alias NativeGossip.Test.Network.Interface
+
+  @no_ticks ~w(-kernel net_ticktime 3600)
+
+  defp cluster(network, arguments, options \\ []) do
+    hosts = Enum.map(1..3, &Lan.host(network, &1))
+
+    beams =
+      for host <- hosts, do: Lan.child(Lan.room(host, args: @no_ticks ++ arguments), options)
+
+    Mesh.await(beams)
+    Await.until("it knows its peers", fn -> Lan.status(hd(beams)).peers end, &(&1.connected == 2))
+    {hd(hosts), beams}
+  end
+
+  for carrier <- [:tcp, :tls] do
+    @tag :tmp_dir
+    test "the cluster answers again over #{carrier}", %{network: network, tmp_dir: folder} do
+      arguments = if unquote(carrier == :tls), do: Tls.arguments(folder), else: []
+      {host, [moved | _] = beams} = cluster(network, arguments)
+      Interface.renumber(host, "10.77.0.77")
+
+      Await.until("it is logged", fn -> "#{Lan.lines(moved)}" end, &(&1 =~ "has a new address"))
+      Mesh.await_answers(beams)
+    end
+  end
+
+  test "the topology's disconnect is used", %{network: network} do
+    {host, [moved | others]} = cluster(network, [], disconnect: {:persistent_term, :erase, []})
+    for other <- others, do: Beam.call(moved, :persistent_term, :put, [other.name, true])
+    Interface.renumber(host, "10.77.0.77")
+
+    left = fn ->
+      for other <- others, do: Beam.call(moved, :persistent_term, :get, [other.name, false])
+    end
+
+    Await.until("it was called for both", left, &(&1 == [false, false]))
+    assert length(Beam.connected(moved)) == 2
+  end
+
+  test "an address that is gone and comes back cuts nothing", %{network: network} do
+    {host, [one | _] = beams} = cluster(network, [])
+    Enum.each(beams, &Lan.count_losses/1)
+    Namespace.ip(host.enter, ["address flush dev eth0"])
+    Await.until("it is noticed", fn -> Lan.warnings(one) end, &(:loopback_only in &1))
+    Interface.add_address(host)
+
+    Await.until("it is back", fn -> Lan.warnings(one) end, &(&1 == []))
+    Mesh.await_answers(beams)
+    assert Enum.flat_map(beams, &Lan.losses/1) == []
+  end
+end

@@ -1,0 +1,51 @@
+defmodule NativeGossip.Network.TwinsTest do
+  @moduledoc "A deploy starts a node with the name of one that still runs."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Beam, Mesh}
+  alias NativeGossip.Test.Lan
+
+  setup %{network: network} do
+    [old | others] =
+      beams = for n <- 1..3, do: network |> Lan.host(n) |> Lan.room() |> Lan.child()
+
+    new = Lan.room(Lan.host(network, 4), host_name: "room1")
+    Mesh.await(beams)
+    Enum.each(others, &Lan.count_losses/1)
+    Lan.child(new)
+    Await.until("it waits", fn -> "#{Lan.status(new)}" end, &(&1 =~ "waits"))
+    %{old: old, new: new, others: others}
+  end
+
+  test "the newer one says for whom it waits, and harms no other node", %{new: new} = context do
+    Lan.await_heartbeats(new, 30)
+    assert Beam.connected(new) == []
+
+    for text <- ["#{Lan.status(new)}", Enum.join(Lan.lines(new, :warning), "\n")],
+        do: assert(text =~ ~r/\[twin\] .* 10\.77\.0\.1:.* this node waits/)
+
+    for other <- context.others,
+        do:
+          assert(
+            {Lan.losses(other), Lan.warnings(other), Lan.lines(other, :warning)} == {[], [], []}
+          )
+  end
+
+  for ending <- [:goodbye, :kill] do
+    test "it takes over without a warning after the older one's #{ending}", context do
+      if unquote(ending == :kill),
+        do: Beam.kill(context.old),
+        else: Beam.call(context.old, NativeGossip, :drain, [:lan])
+
+      beams = [context.new | context.others]
+      Mesh.await_answers(beams)
+
+      Await.until(
+        "no warning is left",
+        fn -> Enum.flat_map(beams, &Lan.warnings/1) end,
+        &(&1 == []),
+        within: 20_000
+      )
+    end
+  end
+end
