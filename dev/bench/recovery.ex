@@ -3,15 +3,16 @@ defmodule NativeGossip.Bench.Recovery do
   What `bin/bench recovery` measures: how long a cluster is split after the events of everyday operation.
 
   Each node has a network namespace, a secret, and Erlang's default settings, so `global` makes and cuts connections as it
-  does in production. Only `net_ticktime` is shorter. The clusters mostly wait, so all of them run side by side.
+  does in production. Only where an event has to outlast the ticks is `net_ticktime` shorter. A cluster is whole when all
+  its nodes answer each other, and list no other node. The clusters mostly wait, so all of them run side by side.
   """
   @behaviour NativeGossip.Bench
 
   alias NativeGossip.Bench
   alias NativeGossip.Bench.{Crowd, Table}
-  alias NativeGossip.Dev.{Await, Beam, Encounters, Inside, Mesh}
+  alias NativeGossip.Dev.{Beam, Encounters, Inside, Mesh}
   alias NativeGossip.Test.{Lan, Network}
-  alias NativeGossip.Test.Network.Filter
+  alias NativeGossip.Test.Network.{Filter, Host, Interface}
 
   @events [
     reset: "one connection breaks",
@@ -19,14 +20,20 @@ defmodule NativeGossip.Bench.Recovery do
     deploy: "a node is deployed",
     partition: "a partition ends",
     firewall: "a firewall is repaired",
-    pair: "one link is repaired"
+    pair: "one link is repaired",
+    new_address: "a host gets a new address",
+    death: "a host dies"
   ]
 
   @tick_s 8
+  @short_ticks [:partition, :firewall, :pair]
+  @down_after 4_000
   @rest_s 30
 
   # A cluster counts as whole once nothing has changed for this long.
   @quiet_ms 3_000
+  @poll_ms 200
+  @longest_ms 300_000
 
   @impl true
   @spec about() :: Bench.about()
@@ -61,28 +68,46 @@ defmodule NativeGossip.Bench.Recovery do
 
   defp measure(event, strategy, rounds) do
     {:ok, network} = Network.start()
+
+    hosts_file =
+      Path.join(System.tmp_dir!(), "hosts-#{System.pid()}-#{System.unique_integer([:positive])}")
+
     hosts = Enum.map(1..if(event == :firewall, do: 2, else: 4), &Lan.host(network, &1))
+    File.write!(hosts_file, Enum.map(hosts, &"#{&1.address} room#{&1.number}\n"))
+    hosts = Enum.map(hosts, &Host.with_hosts_file(&1, hosts_file))
 
     cluster = %{
+      event: event,
       network: network,
       strategy: strategy,
+      hosts_file: hosts_file,
       hosts: hosts,
-      beams: Enum.map(hosts, &boot/1)
+      beams: Enum.map(hosts, &boot(&1, event))
     }
 
-    Enum.each(cluster.beams, &join(&1, strategy))
+    Enum.each(cluster.beams, &join(&1, cluster))
 
     {runs, cluster} =
       Enum.map_reduce(1..rounds, cluster, fn _round, cluster ->
         wait(@rest_s)
-        {repaired_at, %{hosts: hosts, beams: beams}} = disturb(event, cluster)
-        took = max(whole_at(beams) - repaired_at, 0)
-        {took, %{cluster | hosts: rotate(hosts), beams: rotate(beams)}}
+        {repaired_at, cluster} = disturb(event, cluster)
+        {took, cluster} = recover(cluster, repaired_at)
+        {took, %{cluster | hosts: rotate(cluster.hosts), beams: rotate(cluster.beams)}}
       end)
 
     Enum.each(cluster.beams, &Beam.stop/1)
+    File.rm!(hosts_file)
     %{runs: runs}
   end
+
+  # The dead host returns for the next round.
+  defp recover(%{event: :death, hosts: [host | _], beams: [_ | survivors]} = cluster, since) do
+    took = max(whole_at(survivors) - since, 0)
+    Network.heal(cluster.network, [host])
+    {took, elem(restart(cluster), 1)}
+  end
+
+  defp recover(cluster, since), do: {max(whole_at(cluster.beams) - since, 0), cluster}
 
   # Each event hits the first host. It returns the moment from which the cluster could be whole.
   defp disturb(:reset, %{beams: [one, other | _]} = cluster) do
@@ -110,6 +135,20 @@ defmodule NativeGossip.Bench.Recovery do
     {Encounters.now(), cluster}
   end
 
+  defp disturb(:death, cluster) do
+    Network.split(cluster.network, [hd(cluster.hosts)])
+    {Encounters.now(), cluster}
+  end
+
+  # The name follows at once, as the stock strategy needs.
+  defp disturb(:new_address, %{hosts: [host | others], hosts_file: file} = cluster) do
+    last = host.address |> String.split(".") |> List.last() |> String.to_integer()
+    address = Host.address(:inet, 0, rem(last + 10, 250))
+    File.write!(file, String.replace(File.read!(file), "#{host.address} ", "#{address} "))
+    Interface.renumber(host, address)
+    {Encounters.now(), %{cluster | hosts: [%{host | address: address} | others]}}
+  end
+
   defp disturb(event, %{hosts: [host, other | _]} = cluster) do
     if event == :pair, do: Filter.block_tcp(host, other), else: Filter.reject_tcp(host)
     wait(60)
@@ -119,28 +158,45 @@ defmodule NativeGossip.Bench.Recovery do
 
   defp restart(%{hosts: [host | _], beams: [old | others]} = cluster) do
     Beam.stop(old)
-    new = boot(host)
+    new = boot(host, cluster.event)
     Filter.clear(host)
     at = Encounters.now()
-    join(new, cluster.strategy)
+    join(new, cluster)
     {at, %{cluster | beams: [new | others]}}
   end
 
-  defp boot(host) do
-    beam = host |> Lan.beam(args: ~w(-kernel net_ticktime #{@tick_s})) |> Crowd.load()
+  # A name that isn't an address needs a resolver, which takes its time when it starts.
+  defp boot(host, event) do
+    arguments = if event in @short_ticks, do: ~w(-kernel net_ticktime #{@tick_s}), else: []
+    host = if event == :new_address, do: %{host | address: "room#{host.number}"}, else: host
+    beam = host |> Lan.beam(args: arguments) |> Crowd.load()
     :ok = Beam.call(beam, Encounters, :start, [])
     beam
   end
 
-  defp join(beam, strategy),
-    do: Lan.join(beam, [secret: "only for this benchmark", heartbeat_interval: 5_000], strategy)
+  defp join(beam, %{event: event, strategy: strategy}) do
+    config = [secret: "only for this benchmark", heartbeat_interval: 5_000]
 
-  defp whole_at(beams) do
-    Process.sleep(@quiet_ms)
-    changed_at = fn -> beams |> Beam.call_all(Encounters, :changed_at, []) |> Enum.max() end
-    look = fn -> {Mesh.full?(Mesh.seen(beams)), changed_at.()} end
-    whole? = fn {full?, at} -> full? and Encounters.now() > at + @quiet_ms end
-    elem(Await.until("the cluster is whole", look, whole?), 1)
+    Lan.join(
+      beam,
+      config ++ if(event == :death, do: [down_after: @down_after], else: []),
+      strategy
+    )
+  end
+
+  # The last moment at which a connection changed, or at which a call was made that got no answer.
+  defp whole_at(beams, began \\ Encounters.now(), unanswered_at \\ 0) do
+    Process.sleep(@poll_ms)
+    asked_at = Encounters.now()
+    whole? = Mesh.full?(Mesh.seen(beams)) and Mesh.answering?(beams)
+    unanswered_at = if whole?, do: unanswered_at, else: asked_at
+    since = Enum.max([unanswered_at | Beam.call_all(beams, Encounters, :changed_at, [])])
+
+    cond do
+      asked_at > max(since, began) + @quiet_ms -> since
+      asked_at > began + @longest_ms -> raise "the cluster isn't whole after #{@longest_ms} ms"
+      true -> whole_at(beams, began, unanswered_at)
+    end
   end
 
   defp rotate([first | rest]), do: rest ++ [first]
