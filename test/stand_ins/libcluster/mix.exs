@@ -6,7 +6,7 @@ defmodule LibclusterStandIn.MixProject do
       app: :libcluster,
       version: "3.3.0",
       elixir: "~> 1.14",
-      deps: [telemetry: [path: "../telemetry"]]
+      deps: [jason: [path: "../jason"], telemetry: [path: "../telemetry"]]
     ]
   end
 
