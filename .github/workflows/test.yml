@@ -16,7 +16,7 @@ jobs:
       matrix:
         include:
           - { otp: "25", elixir: "1.14" }
-          - { otp: "28", elixir: "1.19" }
+          - { otp: "29", elixir: "1.19" }
     steps:
       - uses: actions/checkout@v5
       - uses: erlef/setup-beam@v1
@@ -36,7 +36,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: erlef/setup-beam@v1
         with:
-          otp-version: "28"
+          otp-version: "29"
           elixir-version: "1.19"
       - run: cargo clippy --workspace --all-targets --locked -- -D warnings
       - run: cargo test --workspace --locked
