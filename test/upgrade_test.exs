@@ -7,7 +7,7 @@ defmodule NativeGossip.UpgradeTest do
 
   alias NativeGossip.Dev.{Await, Beam, Encounters, Epmd, FreePort, Inside, Mesh}
   alias NativeGossip.{Events, Native}
-  alias NativeGossip.Test.Topology
+  alias NativeGossip.Test.{Lan, Topology}
 
   @moduletag :tmp_dir
 
@@ -52,6 +52,17 @@ defmodule NativeGossip.UpgradeTest do
     end
   end
 
+  test "net_kernel survives an upgrade while it dials", context do
+    beam = start(1, context, resolve: true)
+    net_kernel = Beam.call(beam, Process, :whereis, [:net_kernel])
+    dial = ~S|spawn(fn -> for _ <- Stream.cycle([1]), do: Node.ping(:"gone@127.0.0.1") end)|
+    Beam.call(beam, Code, :eval_string, [dial])
+
+    assert {:ok, []} = upgrade(beam, newer_version(context.tmp_dir), to: @newer)
+    assert Beam.call(beam, Process, :whereis, [:net_kernel]) == net_kernel
+    Mesh.await([beam, start(2, context)])
+  end
+
   for {what, parent} <- [
         {"nobody", :nobody},
         {"a dynamic supervisor", :dynamic},
@@ -83,13 +94,13 @@ defmodule NativeGossip.UpgradeTest do
     assert Enum.all?(strategies(beam), &(is_pid(&1) and &1 not in [lan, wan]))
   end
 
-  defp start(n, %{epmd: epmd, ports: ports}) do
-    args = ["-connect_all", "false"]
+  defp start(n, %{epmd: epmd, ports: ports}, options \\ []) do
+    args = ["-connect_all", "false"] ++ if(options[:resolve], do: Lan.resolve_flag(), else: [])
     beam = Beam.start_link(name: "n#{n}@127.0.0.1", epmd_port: epmd.port, args: args)
 
     topologies =
       for {name, port} <- Enum.zip([:lan, :wan], Tuple.to_list(ports)) do
-        config = [port: port, multicast_if: "127.0.0.1", secret: @secret]
+        config = [port: port, multicast_if: "127.0.0.1", secret: @secret] ++ options
         {name, [strategy: NativeGossip.Strategy, config: config]}
       end
 

@@ -1,10 +1,10 @@
 defmodule NativeGossip.Epmd do
   @moduledoc """
-  Lets Erlang dial nodes whose host names the DNS doesn't know, for the option `resolve` of `NativeGossip.Strategy`.
+  Lets Erlang dial peers without DNS and epmd, for the option `resolve` of `NativeGossip.Strategy`.
 
-  If a peer's host name doesn't resolve, or leads to the loopback although the peer is on another host, this module
-  answers with the address that its signed heartbeats come from. It leaves everything else to `:erl_epmd`, and no other
-  name lookup in the VM changes.
+  A peer is dialled at the address of its name, or else at one that its signed heartbeats come from, on the port that they
+  name. See [names without DNS](configuration.md#names-without-dns). Nodes that aren't heard are left to `:erl_epmd`, and
+  no other name lookup in the VM changes.
 
   Since OTP 27.2, the option is enough. Earlier releases need this VM flag, for example in `rel/vm.args.eex`:
 
@@ -13,18 +13,13 @@ defmodule NativeGossip.Epmd do
   An epmd module of your own is never replaced. It can delegate `address_please/3` to this one.
   """
 
-  alias NativeGossip.Native
-  alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Deadline, Directory, Distribution, Loop}
+  alias NativeGossip.Topology.{Candidates, Directory, Rotation}
 
-  # A dead name server takes longer than Erlang waits for a connection.
-  @lookup_ms 2_000
+  # Of the distribution protocol, since OTP 23.
+  @version 6
 
-  # A name that didn't resolve is looked up again after this time, in the background.
-  @unresolved_ms 30_000
-
-  # `global` may dial a node a moment before its first heartbeat arrives, and cuts other connections if that fails.
-  @heartbeat_ms 500
+  # In ms. The application controller doesn't answer while it stops an application, but makes the change afterwards.
+  @controller_timeout 10
 
   @left_to_epmd ~w(start_link register_node listen_port_please port_please names)a
 
@@ -34,26 +29,46 @@ defmodule NativeGossip.Epmd do
       to: :erl_epmd
   end
 
-  @doc "Returns the address at which to dial the node `name@host`."
-  @spec address_please(charlist, charlist, :inet | :inet6) ::
-          {:ok, :inet.ip_address()} | {:error, term}
+  @doc "Returns the address at which to dial the node `name@host`, and its port if epmd needn't be asked."
+  @spec address_please(charlist, charlist | :inet.ip_address(), :inet | :inet6) ::
+          {:ok, :inet.ip_address()}
+          | {:ok, :inet.ip_address(), :inet.port_number(), 6}
+          | {:error, term}
   def address_please(name, host, family) do
-    topologies = Enum.filter(Directory.all(), & &1.options.resolve)
+    cond do
+      is_tuple(host) -> :inet.getaddr(host, family)
+      selecting?() -> select(host, family)
+      true -> dial(name, host, family)
+    end
+  end
 
-    if topologies == [] or not host_name?(host) do
-      :inet.getaddr(host, family)
+  # Erlang first asks which protocol fits, and before OTP 28 it does so inside net_kernel, where nothing of ours may wait.
+  defp selecting? do
+    self() == Process.whereis(:net_kernel) or
+      List.keymember?(elem(Process.info(self(), :current_stacktrace), 1), :select_mod, 1)
+  end
+
+  # The address is discarded: the process that sets up the connection asks again. It only matters whether there is one if
+  # the VM has a protocol for each family.
+  defp select(host, family) do
+    [other] = [:inet, :inet6] -- [family]
+
+    with {:ok, [[_, _ | _] | _]} <- :init.get_argument(:proto_dist),
+         {:error, _} = error <- :inet.getaddr(host, family),
+         {:ok, _} <- :inet.getaddr(host, other),
+         do: error,
+         else: (_fits -> {:ok, {0, 0, 0, 0}})
+  end
+
+  defp dial(name, host, family) do
+    with {:ok, candidates, entry} <- Candidates.find(name, host, family),
+         {place, port} <- Rotation.next(entry, {name, host, family}, candidates),
+         {:ok, address} <- :inet.getaddr(place, family) do
+      if port == :epmd, do: {:ok, address}, else: {:ok, address, port, @version}
     else
-      heard = &heard(topologies, "#{name}@#{host}", family, now() + &1)
-
-      case look_up(hd(topologies), host, family) do
-        {:ok, address} ->
-          {:ok, correct(address, host, heard)}
-
-        {:error, _} ->
-          if address = heard.(@heartbeat_ms),
-            do: {:ok, address},
-            else: :inet.getaddr(host, family)
-      end
+      :unheard -> :inet.getaddr(host, family)
+      {:error, reason} -> {:error, reason}
+      nil -> {:error, :ehostunreach}
     end
   end
 
@@ -61,62 +76,23 @@ defmodule NativeGossip.Epmd do
   @spec install() :: :ok
   def install do
     # Erlang refuses to have both the flag and the parameter. Before OTP 27.2, it ignores the parameter.
-    if :init.get_argument(:epmd_module) == :error and Distribution.epmd_module() == :erl_epmd,
-      do: Application.put_env(:kernel, :epmd_module, __MODULE__),
-      else: :ok
+    if :init.get_argument(:epmd_module) == :error and
+         Application.get_env(:kernel, :epmd_module, :erl_epmd) == :erl_epmd,
+       do: Application.put_env(:kernel, :epmd_module, __MODULE__, timeout: @controller_timeout),
+       else: :ok
+  catch
+    :exit, {:timeout, _call} -> :ok
   end
 
   @doc false
   @spec uninstall() :: :ok
   def uninstall do
-    if Application.get_env(:kernel, :epmd_module) == __MODULE__,
-      do: Application.delete_env(:kernel, :epmd_module),
+    needed? = Enum.any?(Directory.all(), &(&1.options.resolve and &1.strategy != self()))
+
+    if Application.get_env(:kernel, :epmd_module) == __MODULE__ and not needed?,
+      do: Application.delete_env(:kernel, :epmd_module, timeout: @controller_timeout),
       else: :ok
+  catch
+    :exit, {:timeout, _call} -> :ok
   end
-
-  defp host_name?(host),
-    do: is_list(host) and host != ~c"localhost" and Address.parse("#{host}") == :error
-
-  defp correct(address, host, heard) do
-    # This host's own name leads to the loopback for good reason.
-    wait_ms = if String.ends_with?("#{node()}", "@#{host}"), do: 0, else: @heartbeat_ms
-    source = Address.loopback?(address) && heard.(wait_ms)
-    if source && not Address.local?(source), do: source, else: address
-  end
-
-  defp look_up(entry, host, family) do
-    key = {:unresolved, host, family}
-
-    resolve = fn ->
-      result = Deadline.within(@lookup_ms, fn -> :inet.getaddr(host, family) end)
-      Directory.put(entry, key, if(match?({:error, _}, result), do: now()))
-      result
-    end
-
-    case Directory.get(entry, key) do
-      nil ->
-        resolve.()
-
-      failed_at ->
-        _ = if now() - failed_at > @unresolved_ms, do: spawn(resolve)
-        {:error, :unresolved}
-    end
-  end
-
-  # Before OTP 28 this runs inside net_kernel, which a loop never waits for.
-  defp heard(topologies, node, family, deadline) do
-    known =
-      for entry <- topologies,
-          {:ok, addresses} when addresses != nil <- [Loop.ask(entry, &Native.dialable(&1, node))],
-          do: addresses
-
-    if known == [] and now() < deadline do
-      Process.sleep(10)
-      heard(topologies, node, family, deadline)
-    else
-      known |> Enum.concat() |> Enum.find(&(Address.family(&1) == family))
-    end
-  end
-
-  defp now, do: System.monotonic_time(:millisecond)
 end

@@ -63,9 +63,9 @@ defmodule NativeGossip.Native do
   def roll_call(_loop), do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  Where a peer has proved to be; nil unless it is heard.
+  Where a peer has proved to be, and the port of its distribution or 0; nil unless it is heard.
   """
-  @spec dialable(t, name :: String.t()) :: [:inet.ip_address()] | nil
+  @spec dialable(t, name :: String.t()) :: {[:inet.ip_address()], :inet.port_number()} | nil
   def dialable(_loop, _name), do: :erlang.nif_error(:not_loaded)
 
   @doc """
@@ -76,6 +76,10 @@ defmodule NativeGossip.Native do
 
   @spec set_seeds(t, [{:inet.ip_address(), :inet.port_number()}]) :: :ok
   def set_seeds(_loop, _targets), do: :erlang.nif_error(:not_loaded)
+
+  @doc "Sets the port of the distribution for signed heartbeats; 0 if there is none."
+  @spec set_port(t, :inet.port_number()) :: :ok
+  def set_port(_loop, _port), do: :erlang.nif_error(:not_loaded)
 
   @spec drain(t) :: :ok
   def drain(_loop), do: :erlang.nif_error(:not_loaded)

@@ -94,7 +94,7 @@ defmodule NativeGossip.Options do
       type: {:one_of, [true, false]},
       default: false,
       doc:
-        "if a peer's host name doesn't resolve, dial the address that its heartbeats come from. Needs a secret"
+        "also dial peers where their heartbeats come from, and without asking their epmd. Needs a secret"
     ],
     heartbeat_interval: [
       type: {:integer, 1..3_600_000},

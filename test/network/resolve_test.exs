@@ -4,7 +4,7 @@ defmodule NativeGossip.Network.ResolveTest do
 
   alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
   alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.{Filter, Host}
+  alias NativeGossip.Test.Network.Filter
 
   @config [secret: "the secret of this test", authentication: :required, resolve: true]
   @flag Lan.resolve_flag()
@@ -18,8 +18,11 @@ defmodule NativeGossip.Network.ResolveTest do
     beam
   end
 
-  defp address(beam, host),
-    do: Beam.call(beam, NativeGossip.Epmd, :address_please, [~c"app", host, :inet])
+  defp address(beam, host) do
+    with {:ok, address, _port, 6} <-
+           Beam.call(beam, NativeGossip.Epmd, :address_please, [~c"app", host, :inet]),
+         do: {:ok, address}
+  end
 
   defp await_fix(beam) do
     findings = fn -> Beam.call(beam, NativeGossip, :status, [:lan]).findings end
@@ -43,19 +46,6 @@ defmodule NativeGossip.Network.ResolveTest do
     config = [multicast_addr: "ff02::4747"] ++ @config
     hosts = Enum.map(1..2, &Lan.host(network, &1, family: :inet6))
     Mesh.await(Enum.map(hosts, &start(&1, ~w(-erl_epmd_port 6789) ++ @flag, config)))
-  end
-
-  @tag :tmp_dir
-  test "the DNS counts, unless it leads to the loopback", %{network: network, tmp_dir: folder} do
-    file = Path.join(folder, "hosts")
-    File.write!(file, "127.0.1.1 room2\n10.77.0.99 room3\n")
-    one = start(Host.with_hosts_file(Lan.host(network, 1), file))
-    Enum.each(2..3, &start(Lan.host(network, &1)))
-    peers = fn -> Beam.call(one, NativeGossip, :peers, [:lan]) end
-    Await.until("both are heard", peers, &(length(&1) == 2))
-
-    assert address(one, ~c"room2") == {:ok, {10, 77, 0, 2}}
-    assert address(one, ~c"room3") == {:ok, {10, 77, 0, 99}}
   end
 
   test "they connect although the resolver never answers", %{network: network} do

@@ -34,7 +34,8 @@ defmodule NativeGossip.Topology.SeedsTest do
     {:ok, seeds} =
       Seeds.start_link(
         %{topology: :seeds, options: options},
-        [publish: {__MODULE__, :publish, [test]}] ++ overrides
+        [publish: {__MODULE__, :publish, [test]}, sources: {Function, :identity, [[@app]]}] ++
+          overrides
       )
 
     assert_received {:published, literals, []}
@@ -71,6 +72,15 @@ defmodule NativeGossip.Topology.SeedsTest do
     refute_received {:line, _, _}
     send(seeds, :round)
     assert answer("app", {:ok, [@db]}) == {[{@db, 1}], []}
+  end
+
+  test "a name that leads to no peer is resolved again sooner" do
+    {seeds, []} = start(seeds: "app:1")
+    answer("app", {:ok, [@db]})
+    assert_receive {:pause, 5_000}
+    send(seeds, :round)
+    answer("app", {:ok, [@app, @db]})
+    assert_receive {:pause, 30_000}
   end
 
   test "a resolver that hangs or crashes resolves nothing" do

@@ -4,17 +4,15 @@ defmodule NativeGossip.Diagnosis.Evidence do
 
   alias NativeGossip.Finding
   alias NativeGossip.Options.Address
+  alias NativeGossip.Output.Words
 
   @doc "Adds those of a finding's facts that are known to its text."
   @spec append(Finding.t()) :: Finding.t()
   def append(%{facts: facts} = finding) do
-    target =
-      if facts[:port], do: "{endpoint}", else: if(facts[:epmd_port], do: "{epmd}", else: "{host}")
-
     detour? = facts[:heard_on] && facts[:routed_on] not in [nil, facts.heard_on]
 
     parts = [
-      facts[:family] && "tried #{target} over {family} with -proto_dist {proto_dist}",
+      facts[:family] && "tried #{target(facts)} over {family} with -proto_dist {proto_dist}",
       facts[:fixed_port?] && "the port is this node's -erl_epmd_port",
       detour? && "the route takes {routed_on}, but heartbeats arrive on {heard_on}",
       facts[:said] && finding.code not in [:tls_both, :connect_crashed] &&
@@ -29,6 +27,16 @@ defmodule NativeGossip.Diagnosis.Evidence do
         %{finding | seen: "#{finding.seen} (#{Finding.fill(Enum.join(parts, "; "), facts)})"}
     end
   end
+
+  defp target(%{tried: [_, _ | _] = tried}),
+    do:
+      Enum.map_join(tried, ", ", fn {endpoint, cause} ->
+        "#{Words.address(endpoint)} [#{cause}]"
+      end)
+
+  defp target(%{port: port}) when port != nil, do: "{endpoint}"
+  defp target(%{epmd_port: port}) when port != nil, do: "{epmd}"
+  defp target(_facts), do: "{host}"
 
   @doc "The interface that leads to another host. Connecting a UDP socket sends nothing; it closes with the caller."
   @spec route(:inet.ip_address()) :: String.t() | nil

@@ -7,7 +7,7 @@ defmodule NativeGossip.Diagnosis.Steps do
   import NativeGossip.Topology.Deadline
 
   alias NativeGossip.Diagnosis.Evidence
-  alias NativeGossip.Topology.{Directory, Distribution}
+  alias NativeGossip.Topology.{Candidates, Directory, Distribution}
 
   # With this node's own name, the other side would end a connection that it has to this node. It makes an atom of the
   # name, so this one never changes.
@@ -26,17 +26,55 @@ defmodule NativeGossip.Diagnosis.Steps do
   def walk(node, %{carrier: {family, _}} = here, facts) do
     facts = %{facts | family: family, proto_dist: Distribution.proto_dist()}
 
-    with {:ok, facts} <- find_address(here, facts),
-         {:ok, facts} <- find_port(here, %{facts | routed_on: Evidence.route(facts.address)}),
+    resolver = if Enum.any?(Directory.all(), & &1.options.resolve), do: here.epmd
+    facts = %{facts | resolver: resolver}
+
+    case resolver == NativeGossip.Epmd && candidates(facts) do
+      [_ | _] = candidates ->
+        walk_each(node, here, facts, candidates)
+
+      _as_erlang_does ->
+        with {:ok, facts} <- find_address(here, facts), do: walk_to(node, here, facts)
+    end
+  end
+
+  defp candidates(%{name: name, host: host, family: family} = facts) do
+    with {:ok, found, _entry} <-
+           within(facts.timeout_ms, fn -> Candidates.find(~c"#{name}", ~c"#{host}", family) end),
+         do:
+           for(
+             {address, port} when is_tuple(address) <- found,
+             do: {address, if(port != :epmd, do: port)}
+           )
+  end
+
+  # One candidate that works is enough. Otherwise, the obstacle that counts is where the heartbeats come from.
+  defp walk_each(node, here, facts, candidates) do
+    facts = %{facts | addresses: candidates |> Enum.map(&elem(&1, 0)) |> Enum.uniq()}
+    walk = fn {address, port} -> walk_to(node, here, %{facts | address: address, port: port}) end
+
+    walks =
+      Task.async_stream(candidates, walk, max_concurrency: length(candidates), timeout: :infinity)
+
+    [{cause, _} = last | _] =
+      results =
+      Enum.reduce_while(walks, [], fn {:ok, {cause, _} = result}, results ->
+        {if(cause == :ok, do: :halt, else: :cont), [result | results]}
+      end)
+
+    results = Enum.reverse(results)
+    tried = for {cause, it} <- results, do: {{it.address, it.port || it.epmd_port}, cause}
+    at_source = Enum.find(results, hd(results), &(elem(&1, 1).address == facts.heard_from))
+    {cause, facts} = if cause == :ok, do: last, else: at_source
+    {cause, %{facts | tried: Enum.uniq(tried)}}
+  end
+
+  defp walk_to(node, here, facts) do
+    with {:ok, facts} <- find_port(here, %{facts | routed_on: Evidence.route(facts.address)}),
          do: shake_hands(node, here, facts)
   end
 
   defp find_address(%{carrier: {family, _}} = here, facts) do
-    facts = %{
-      facts
-      | resolver: if(Enum.any?(Directory.all(), & &1.options.resolve), do: here.epmd)
-    }
-
     _ = Code.ensure_loaded(here.epmd)
     module = if function_exported?(here.epmd, :address_please, 3), do: here.epmd, else: :erl_epmd
 
@@ -109,7 +147,7 @@ defmodule NativeGossip.Diagnosis.Steps do
 
   # Epmd closes the connection after its answer.
   defp epmd(question, facts) do
-    with {:ok, socket} <- connect(facts, facts.epmd_port, []) do
+    with {:ok, socket} <- connect(facts, facts.epmd_port, &:gen_tcp.connect/4) do
       _ = :gen_tcp.send(socket, [<<byte_size(question)::16>>, question])
       read(socket, now() + facts.timeout_ms, "")
     end
@@ -126,9 +164,7 @@ defmodule NativeGossip.Diagnosis.Steps do
   defp now, do: System.monotonic_time(:millisecond)
 
   defp shake_hands(node, %{carrier: {_, carrier}} = here, facts) do
-    options = Application.get_env(:kernel, :inet_dist_connect_options, [])
-
-    with {:ok, socket} <- connect(facts, facts.port, options) do
+    with {:ok, socket} <- connect(facts, facts.port, &Distribution.connect/4) do
       case {greet(socket, here.ours, facts.timeout_ms), carrier} do
         {:tls, :tcp} ->
           {:tls_there, facts}
@@ -202,11 +238,11 @@ defmodule NativeGossip.Diagnosis.Steps do
     end
   end
 
-  defp connect(%{address: address, timeout_ms: timeout}, port, options) do
+  defp connect(%{address: address, timeout_ms: timeout}, port, connect) do
     family = if tuple_size(address) == 4, do: :inet, else: :inet6
-    options = options ++ [family, :binary, active: false, send_timeout: timeout]
+    options = [family, :binary, active: false, send_timeout: timeout]
 
-    with {:error, reason} <- :gen_tcp.connect(address, port, options, timeout),
+    with {:error, reason} <- connect.(address, port, options, timeout),
          do: {:refused, reason}
   catch
     # This is how :gen_tcp reports EINVAL, for example from a blackhole route.

@@ -82,7 +82,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:not_allowed_here, :warning, "it isn't on this node's :net_kernel.allow/1 list",
      "Pass it to :net_kernel.allow/1 on this node"},
     {:net_kernel_busy, :warning, "this node's net_kernel didn't answer within {timeout_ms}",
-     "Before OTP 29, one slow DNS lookup can block it. Time `getent hosts HOST` for all nodes"},
+     "Before OTP 28, one slow DNS lookup can block it. Time `getent hosts HOST` for all nodes"},
     {:connect_crashed, :warning,
      "the topology's connect or list_nodes function crashed: {reason}",
      "Correct the option, or leave it out to use the default"},
@@ -95,7 +95,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "Correct /etc/hosts on this host, set resolve: true with a secret, or name the node by an address that other hosts can reach (#{@by_address})"},
     {:name_elsewhere, :warning,
      "its heartbeats come from {heard_from}, but its name leads to {address}, and {obstacle}",
-     "If these are two different hosts, correct the node's name, the DNS or /etc/hosts"},
+     "If these are two different hosts, correct the node's name, the DNS or /etc/hosts, or set resolve: true with a secret"},
     {:host_unreachable, :warning, "a TCP connection to {address} fails: {reason}",
      "Check that the host is up, then the route, the firewalls and this node's inet_dist_connect_options"},
     {:epmd_refused, :warning, "epmd's port {epmd} refuses connections",
@@ -292,7 +292,7 @@ defmodule NativeGossip.Diagnosis.Table do
 
   def advice(:name_unresolved, %{resolver: NativeGossip.Epmd}) do
     "Add the host to the DNS or to /etc/hosts. The option resolve only helps if the node's own heartbeats " <>
-      "arrive here, signed by this version and without NAT"
+      "arrive here, signed by this version. Behind NAT, their source has to be one of the seeds"
   end
 
   def advice(:name_unresolved, %{resolver: module}) when module != nil,

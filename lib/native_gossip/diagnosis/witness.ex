@@ -52,7 +52,7 @@ defmodule NativeGossip.Diagnosis.Witness do
       :returned ->
         :ok
 
-      # Not there yet. In OTP 29, the first one only looks up the address, and is killed.
+      # Not there yet. Since OTP 28, the first one only looks up the address, and is killed.
       _ ->
         if await(nil, caller, pause) != :returned, do: find_setup(node, caller, pauses)
     end

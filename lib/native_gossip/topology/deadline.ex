@@ -5,18 +5,32 @@ defmodule NativeGossip.Topology.Deadline do
   @doc "Calls a function that may hang, raise or exit."
   @spec within(timeout, (... -> term)) :: term
   def within(timeout, function) do
-    # The result is its exit reason, so none arrives after a timeout.
-    {pid, monitor} = spawn_monitor(fn -> Process.exit(self(), {:returned, call(function)}) end)
+    call = start(function)
+    result = await(call, timeout)
+    stop(call)
+    result
+  end
 
+  @doc "Starts the call. Its result is its exit reason, so none arrives after `stop/1`."
+  @spec start((... -> term)) :: {pid, reference}
+  def start(function),
+    do: spawn_monitor(fn -> Process.exit(self(), {:returned, call(function)}) end)
+
+  @doc "Returns the result once, and else `{:error, :timeout}`."
+  @spec await({pid, reference}, timeout) :: term
+  def await({_pid, monitor}, timeout) do
     receive do
       {:DOWN, ^monitor, _, _, {:returned, result}} -> result
       {:DOWN, ^monitor, _, _, reason} -> {:error, reason}
     after
-      timeout ->
-        Process.exit(pid, :kill)
-        Process.demonitor(monitor, [:flush])
-        {:error, :timeout}
+      timeout -> {:error, :timeout}
     end
+  end
+
+  @spec stop({pid, reference}) :: true
+  def stop({pid, monitor}) do
+    Process.demonitor(monitor, [:flush])
+    Process.exit(pid, :kill)
   end
 
   defp call(function) do

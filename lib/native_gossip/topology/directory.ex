@@ -48,6 +48,17 @@ defmodule NativeGossip.Topology.Directory do
     ArgumentError -> :ok
   end
 
+  @doc "Like `put/3`, for a key `{kind, name}`. All keys of that kind are dropped if the table has too many."
+  @spec put_bounded(entry, key :: {atom, term}, value :: term) :: :ok
+  def put_bounded(entry, {kind, _name} = key, value) do
+    size = :ets.info(entry.table, :size)
+
+    if is_integer(size) and size > 100 + 2 * entry.options.max_peers,
+      do: :ets.match_delete(entry.table, {{kind, :_}, :_})
+
+    put(entry, key, value)
+  end
+
   @spec get(%{:table => :ets.table(), optional(atom) => term}, key :: term) :: term
   def get(entry, key) do
     :ets.lookup_element(entry.table, key, 2)

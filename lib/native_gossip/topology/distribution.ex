@@ -29,6 +29,41 @@ defmodule NativeGossip.Topology.Distribution do
     end
   end
 
+  @doc "Opens a TCP connection as the distribution would."
+  @spec connect(:inet.socket_address() | charlist, :inet.port_number(), list, timeout) ::
+          {:ok, port} | {:error, term}
+  def connect(address, port, options, timeout) do
+    ours = Application.get_env(:kernel, :inet_dist_connect_options, [])
+    :gen_tcp.connect(address, port, ours ++ options, timeout)
+  catch
+    # This is how :gen_tcp reports EINVAL, for example from a blackhole route.
+    :exit, :badarg -> {:error, :einval}
+  end
+
+  @doc "The socket on which this node accepts connections, and its port."
+  @spec listener() :: {port, :inet.port_number()} | nil
+  def listener do
+    links =
+      with pid when is_pid(pid) <- Process.whereis(:net_kernel), do: Process.info(pid, :links)
+
+    Enum.find_value(elem(links || {:links, []}, 1), fn socket ->
+      with true <- tcp?(socket),
+           {:error, :enotconn} <- :inet.peername(socket),
+           {:ok, port} <- :inet.port(socket),
+           do: {socket, port},
+           else: (_another -> nil)
+    end)
+  end
+
+  @doc "The address of the other end of the connection to a node."
+  @spec peer(node) :: {:inet.ip_address(), :inet.port_number()} | nil
+  def peer(node),
+    do:
+      with(
+        {:net_address, peer, _host, _protocol, _family} <- connection(node)[:address],
+        do: peer
+      )
+
   @doc "A number that grows whenever the connection to a node receives something; nil if there is none."
   @spec received(node) :: non_neg_integer | nil
   def received(node), do: connection(node)[:in]
@@ -38,18 +73,17 @@ defmodule NativeGossip.Topology.Distribution do
   def local_addresses do
     by_peer =
       for socket <- Port.list(),
-          Port.info(socket, :name) == {:name, ~c"tcp_inet"},
+          tcp?(socket),
           {{:ok, peer}, {:ok, {ours, _port}}} <- [
             {:inet.peername(socket), :inet.sockname(socket)}
           ],
           into: %{},
           do: {peer, ours}
 
-    for node <- Node.list(:connected),
-        {:net_address, peer, _host, _protocol, _family} <- [connection(node)[:address]],
-        into: %{},
-        do: {node, by_peer[peer]}
+    Map.new(Node.list(:connected), &{&1, by_peer[peer(&1)]})
   end
+
+  defp tcp?(socket), do: is_port(socket) and Port.info(socket, :name) == {:name, ~c"tcp_inet"}
 
   # `node_info/1` isn't documented. It asks the connection's own process.
   defp connection(node) do

@@ -9,7 +9,7 @@ defmodule NativeGossip.Topology.Loop do
   alias NativeGossip.{Native, Options}
   alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Output.Words
-  alias NativeGossip.Topology.{Directory, NodeWatch, Reporter}
+  alias NativeGossip.Topology.{Directory, Distribution, NodeWatch, Reporter}
 
   # In ms. System messages, code purging and garbage collection wait for the end of a slice. Longer ones save little CPU.
   @slice 2_000
@@ -59,8 +59,11 @@ defmodule NativeGossip.Topology.Loop do
           {:ok, answer} | {:error, Exception.t()}
         when answer: term
   def ask(entry, question, timeout \\ @timeout) do
-    request = :gen_server.send_request(Directory.get(entry, :loop), {:ask, question})
-    :ok = Native.interrupt(entry.native)
+    loop = Directory.get(entry, :loop)
+    request = :gen_server.send_request(loop, {:ask, question})
+
+    # During a hot upgrade, calling the NIF of a stopped topology would load the old library again.
+    if loop, do: :ok = Native.interrupt(entry.native)
 
     case :gen_server.receive_response(request, timeout) do
       {:reply, answer} ->
@@ -103,7 +106,7 @@ defmodule NativeGossip.Topology.Loop do
     # Between two slices it needs a normal scheduler, and heartbeats must not wait in a long run queue.
     Process.flag(:priority, :high)
     Directory.put(entry, :loop, self())
-    {:ok, %{entry: entry, watch: {:unnamed_since, now()}}, 0}
+    {:ok, %{entry: entry, watch: {:unnamed_since, now()}, listener: nil}, 0}
   end
 
   # Serves before each answer, so that heartbeats don't wait for many questions.
@@ -139,7 +142,7 @@ defmodule NativeGossip.Topology.Loop do
   def handle_info(_stray, state), do: {:noreply, state, 0}
 
   defp serve(%{entry: entry} = state, slice) do
-    state = %{state | watch: watch(state.watch, entry)}
+    state = %{state | watch: watch(state.watch, entry), listener: follow(state.listener, entry)}
     {status, events} = Native.serve(entry.native, name(), debug(), slice)
     Enum.each(events, &pass_on(&1, entry))
 
@@ -151,6 +154,17 @@ defmodule NativeGossip.Topology.Loop do
 
   # A node that is started with `--name undefined` gets its name from the first node that it connects to.
   defp name, do: if(Node.alive?() and node() == :nonode@nohost, do: :dynamic, else: node())
+
+  # The distribution may restart on another port, also under the same name.
+  defp follow(listener, entry) do
+    if listener && Port.info(listener, :id) do
+      listener
+    else
+      {listener, port} = Distribution.listener() || {nil, 0}
+      :ok = Native.set_port(entry.native, port)
+      listener
+    end
+  end
 
   defp watch(before, entry) do
     {news, watch} = NodeWatch.observe(before, Node.alive?(), now())

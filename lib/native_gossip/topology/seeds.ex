@@ -8,16 +8,17 @@ defmodule NativeGossip.Topology.Seeds do
   alias NativeGossip.{Events, Native, Options}
   alias NativeGossip.Options.Address
   alias NativeGossip.Output.Log
-  alias NativeGossip.Topology.Directory
+  alias NativeGossip.Topology.{Directory, Loop}
 
-  # Pauses between rounds: if all names resolve, and if some don't.
+  # Pauses between rounds: if each name leads to a peer, and if not. Replicas that start together may each find only
+  # themselves in the DNS at first.
   @refresh_ms 30_000
   @retry_ms 5_000
 
   # A resolver asks its second name server after 5 s.
   @timeout_ms 10_000
 
-  @enforce_keys [:topology, :family, :seeds, :publish]
+  @enforce_keys [:topology, :family, :seeds, :publish, :sources]
   defstruct @enforce_keys ++
               [
                 resolve: &:inet.getaddrs/2,
@@ -29,8 +30,8 @@ defmodule NativeGossip.Topology.Seeds do
               ]
 
   @doc """
-  Starts the process. Tests replace `:resolve`, `:send_after`, `:timeout` and `:publish`, which is an MFA because a closure
-  wouldn't survive a code reload.
+  Starts the process. Tests replace `:resolve`, `:send_after`, `:timeout`, and `:publish` and `:sources`, which are MFAs
+  because closures wouldn't survive a code reload.
   """
   @spec start_link(Directory.entry(), keyword) :: GenServer.on_start()
   def start_link(%{options: options} = entry, overrides \\ []) do
@@ -38,7 +39,8 @@ defmodule NativeGossip.Topology.Seeds do
       topology: entry.topology,
       family: Address.family(options.multicast_addr),
       seeds: options.seeds,
-      publish: {__MODULE__, :publish, [entry]}
+      publish: {__MODULE__, :publish, [entry]},
+      sources: {__MODULE__, :sources, [entry]}
     }
 
     GenServer.start_link(__MODULE__, struct!(state, overrides))
@@ -52,6 +54,16 @@ defmodule NativeGossip.Topology.Seeds do
     Directory.put(entry, :seed_warnings, warnings)
   end
 
+  @doc "The addresses from which connected peers are heard."
+  @spec sources(Directory.entry()) :: [:inet.ip_address()]
+  def sources(entry),
+    do:
+      for(
+        {:ok, peers} <- [Loop.ask(entry, &Native.peers/1)],
+        %{state: :connected} = peer <- peers,
+        do: peer.address
+      )
+
   @impl true
   def init(state) do
     send(self(), :round)
@@ -61,11 +73,16 @@ defmodule NativeGossip.Topology.Seeds do
   @impl true
   def handle_info(:round, state) do
     state = resolve_all(state)
-    state.send_after.(self(), :round, if(state.failures == %{}, do: @refresh_ms, else: @retry_ms))
+    state.send_after.(self(), :round, if(settled?(state), do: @refresh_ms, else: @retry_ms))
     {:noreply, state}
   end
 
   def handle_info(_stray, state), do: {:noreply, state}
+
+  defp settled?(%{sources: {module, function, arguments}} = state) do
+    sources = apply(module, function, arguments)
+    state.failures == %{} and Enum.all?(Map.values(state.addresses), &(&1 -- sources != &1))
+  end
 
   # Each answer is published at once, so a slow name delays no other.
   defp resolve_all(%{resolve: resolve, family: family} = state) do

@@ -85,7 +85,8 @@ defmodule NativeGossip.Topology.Watchdog do
   # connection blocks the sender.
   defp ask(node), do: Process.spawn(Process, :monitor, [{__MODULE__, node}], priority: :high)
 
-  defp note(state, node, reason), do: Directory.put(state.entry, {:reason, node}, {reason, now()})
+  defp note(state, node, reason),
+    do: Directory.put_bounded(state.entry, {:reason, node}, {reason, now()})
 
   defp roll_call(state) do
     case Loop.ask(state.entry, &Native.roll_call/1) do

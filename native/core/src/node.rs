@@ -78,6 +78,11 @@ impl<R: CryptoRng> Node<R> {
         self.engine.set_dynamic(is_dynamic);
     }
 
+    /// Sets the port on which other nodes can connect to this one; 0 if there is none.
+    pub fn set_port(&mut self, port: u16) {
+        self.engine.set_port(port);
+    }
+
     /// With `debug`, each heartbeat is an event.
     pub fn set_debug(&mut self, debug: bool) {
         self.alerts.set_debug(debug);

@@ -54,6 +54,7 @@ pub(crate) struct Envelope {
 pub(crate) struct Origin {
     pub(crate) meta: RecvMeta,
     is_to_group: bool,
+    pub(crate) is_from_seed: bool,
     /// Whether it comes from a subnet in which we use the fallback.
     pub(crate) allows_fallback: bool,
     /// Only its label shows that, so the engine sets it.
@@ -89,7 +90,13 @@ pub(crate) struct Paths {
 impl Origin {
     pub(crate) fn in_group(source: IpAddr) -> Self {
         let meta = RecvMeta { source: (source, 0).into(), destination: None, interface: None };
-        Self { meta, is_to_group: true, allows_fallback: false, is_fallback: false }
+        Self {
+            meta,
+            is_to_group: true,
+            is_from_seed: false,
+            allows_fallback: false,
+            is_fallback: false,
+        }
     }
 
     pub(crate) fn is_in_group(&self) -> bool {
@@ -202,7 +209,8 @@ impl Paths {
         let is_to_group = meta.destination.map_or(!self.is_call(meta), |to| to == self.target.ip());
         let may_be_fallback = self.has_fallback && !(is_to_group && meta.destination.is_some());
         let allows_fallback = may_be_fallback && group.covers(meta.source.ip());
-        Origin { meta: *meta, is_to_group, allows_fallback, is_fallback: false }
+        let is_from_seed = !is_to_group && self.seeds.any(|seed| seed == meta.source.ip());
+        Origin { meta: *meta, is_to_group, is_from_seed, allows_fallback, is_fallback: false }
     }
 
     /// Another node sent a heartbeat. Adds a path if it has none by which it hears us. `node` is `None` if the heartbeat

@@ -128,7 +128,7 @@ impl Driver {
         self.node.roll_call(self.clock.now())
     }
 
-    pub fn dialable(&self, name: &str) -> Option<Vec<IpAddr>> {
+    pub fn dialable(&self, name: &str) -> Option<(Vec<IpAddr>, u16)> {
         self.node.dialable(self.clock.now(), name)
     }
 
@@ -139,6 +139,7 @@ impl Driver {
             match command {
                 Command::Report(node, report) => self.node.report(now, &node, report),
                 Command::Seeds(seeds) => self.node.set_seeds(now, seeds),
+                Command::Port(port) => self.node.set_port(port),
                 Command::Drain => self.node.drain(now),
                 Command::EndSlice => ends_slice = true,
             }

@@ -82,6 +82,12 @@ fn set_seeds(gossip_loop: ResourceArc<GossipLoop>, targets: Vec<(Ip, u16)>) -> A
 }
 
 #[rustler::nif]
+fn set_port(gossip_loop: ResourceArc<GossipLoop>, port: u16) -> Atom {
+    gossip_loop.handle.send(Command::Port(port));
+    ok()
+}
+
+#[rustler::nif]
 fn drain(gossip_loop: ResourceArc<GossipLoop>) -> Atom {
     gossip_loop.handle.send(Command::Drain);
     ok()
@@ -118,9 +124,9 @@ fn roll_call(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> Vec<(Atom, u
 }
 
 #[rustler::nif]
-fn dialable(gossip_loop: ResourceArc<GossipLoop>, name: &str) -> Option<Vec<Ip>> {
-    let dialable = gossip_loop.with_driver(|driver| driver.dialable(name))??;
-    Some(dialable.into_iter().map(Ip).collect())
+fn dialable(gossip_loop: ResourceArc<GossipLoop>, name: &str) -> Option<(Vec<Ip>, u16)> {
+    let (addresses, port) = gossip_loop.with_driver(|driver| driver.dialable(name))??;
+    Some((addresses.into_iter().map(Ip).collect(), port))
 }
 
 #[rustler::nif]

@@ -36,6 +36,19 @@ defmodule NativeGossip.Test.Network.Filter do
   def hide_closing(host),
     do: add_rules(host, :drops, output: "oifname != lo tcp flags & (fin | rst) != 0 drop")
 
+  @doc "Puts the host behind NAT: others only reach it at this address, which its heartbeats don't list."
+  @spec publish(Host.t(), String.t()) :: :ok
+  def publish(host, address) do
+    Namespace.ip(host.enter, ["addr add #{address}/32 dev lo"])
+    add_rules(host, :drops, input: "iifname != lo ip daddr #{host.address} ct state new drop")
+
+    Namespace.run(host.enter, [
+      "nft",
+      "add table ip nat; add chain ip nat out { type nat hook postrouting priority 0; }; " <>
+        "add rule ip nat out oifname != lo snat to #{address}"
+    ])
+  end
+
   @doc "Removes all rules of the host."
   @spec clear(Host.t()) :: :ok
   def clear(host), do: Namespace.run(host.enter, ~w(nft flush ruleset))
@@ -62,6 +75,11 @@ defmodule NativeGossip.Test.Network.Filter do
   @spec drop_udp(Host.t(), :input | :output, :inet.port_number()) :: :ok
   def drop_udp(host, direction, port),
     do: add_rules(host, :drops, [{direction, "udp dport #{port} drop"}])
+
+  @doc "The host drops TCP from others to this port."
+  @spec drop_tcp(Host.t(), :inet.port_number()) :: :ok
+  def drop_tcp(host, port),
+    do: add_rules(host, :drops, input: "iifname != lo tcp dport #{port} drop")
 
   @doc "The host can't send UDP on this interface."
   @spec mute(Host.t(), String.t()) :: :ok

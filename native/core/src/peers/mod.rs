@@ -151,10 +151,15 @@ impl Peers {
         self.table.get(&heartbeat.node).map(standing).unwrap_or_default()
     }
 
-    /// Where this peer has proved to be. `None` unless it is heard.
-    pub(crate) fn dialable(&self, now: Time, name: &str, silence: Silence) -> Option<&[IpAddr]> {
+    /// Where this peer has proved to be, and its port or 0. `None` unless it is heard.
+    pub(crate) fn dialable(
+        &self,
+        now: Time,
+        name: &str,
+        silence: Silence,
+    ) -> Option<(Vec<IpAddr>, u16)> {
         let peer = self.table.get(name).filter(|peer| now - peer.heard_at <= silence.silent)?;
-        Some(&peer.addresses)
+        Some((peer.addresses.clone(), peer.port))
     }
 
     /// Inserts a new name, if it may. If the table is full, it replaces the peer that was silent longest.

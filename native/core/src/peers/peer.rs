@@ -61,6 +61,7 @@ pub(super) struct Peer {
     pub(super) in_group_at: Option<Time>,
     /// Where its last heartbeat, with all copies, proves it to be.
     pub(super) addresses: Vec<IpAddr>,
+    pub(super) port: u16,
     pub(super) incarnation: Option<u64>,
     /// Since when two nodes use this name, and when they last did.
     pub(super) shared: Option<(Time, Time)>,
@@ -83,6 +84,7 @@ impl Peer {
             goodbye_at: None,
             in_group_at: None,
             addresses: Vec::new(),
+            port: 0,
             incarnation: None,
             shared: None,
             window: Window::default(),
@@ -174,12 +176,14 @@ impl Peer {
         if heard.verdict == Verdict::New {
             (self.goodbye_at, self.incarnation) =
                 (claim.is_leaving.then_some(now), Some(claim.signed.incarnation));
+            self.port = heard.fields.state.map_or(0, |state| state.port);
             self.addresses.retain(|known| heard.fields.addresses().any(|listed| listed == *known));
         }
         if self.window.is_latest(claim) {
-            for address in
-                heard.fields.proven_by(heard.origin.meta.source.ip()).into_iter().flatten()
-            {
+            // Behind NAT, a node doesn't know its source. But the user has named the seeds.
+            let source = heard.origin.meta.source.ip();
+            let seed = Some(source).filter(|_| heard.origin.is_from_seed);
+            for address in heard.fields.proven_by(source).into_iter().flatten().chain(seed) {
                 if self.addresses.len() < ADDRESSES && !self.addresses.contains(&address) {
                     self.addresses.push(address);
                 }

@@ -93,3 +93,33 @@ fn a_peer_on_two_shared_networks_has_an_address_on_each_until_it_gets_a_new_one(
     let moved = Some(vec![ip("10.0.128.2"), ip("10.1.0.2")]);
     cluster.wait_for("it has moved", secs(3), |cluster| cluster.dialable(0, 1) == moved);
 }
+
+#[test]
+fn a_source_that_is_not_listed_only_counts_if_it_is_a_seed_and_then_comes_last() {
+    let mut peer = Machine::new("peer@there", required(), &[(2, "10.0.0.2")]);
+    let mut me = Machine::new("me@here", required(), &[(2, "10.0.0.1")]);
+    me.node.set_seeds(at(secs(0)), vec![(ip("10.7.0.1"), PORT).into()]);
+    let mut addresses_after = |source| {
+        me.hear(source, ip("10.0.0.1"), &peer.next_heartbeat());
+        me.node.dialable(at(me.now), "peer@there").expect("it is heard").0
+    };
+    assert!(addresses_after("10.7.0.2").is_empty());
+    assert_eq!(addresses_after("10.7.0.1"), [ip("10.7.0.1")]);
+    assert_eq!(addresses_after("10.0.0.2"), [ip("10.0.0.2")]);
+    assert_eq!(addresses_after("10.7.0.1"), [ip("10.0.0.2"), ip("10.7.0.1")]);
+}
+
+#[test]
+fn the_port_is_that_of_the_latest_heartbeat() {
+    let mut peer = Machine::new("peer@there", required(), &[(2, "10.0.0.2")]);
+    let mut me = Machine::new("me@here", required(), &[(2, "10.0.0.1")]);
+    let heartbeats = [9100, 9200].map(|port| {
+        peer.node.set_port(port);
+        peer.next_heartbeat()
+    });
+    let ports = [0, 1, 0].map(|n| {
+        me.hear("10.0.0.2", GROUP, &heartbeats[n]);
+        me.node.dialable(at(me.now), "peer@there").expect("it is heard").1
+    });
+    assert_eq!(ports, [9100, 9200, 9200]);
+}

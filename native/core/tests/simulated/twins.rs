@@ -97,7 +97,8 @@ fn it_stays_out_of_a_connection_that_breaks_and_of_a_lossy_network() {
 
 #[test]
 fn it_joins_when_the_older_one_says_goodbye_or_is_killed_or_falls_silent() {
-    let ends: [(fn(&mut Cluster), Duration); 3] = [
+    type End = fn(&mut Cluster);
+    let ends: [(End, Duration); 3] = [
         (|cluster| cluster.call(OLD, |node, now| node.drain(now)), millis(5)),
         (|cluster| cluster.stop(OLD), millis(400)),
         (|cluster| cluster.split(|host| usize::from(host == OLD)), secs(3)),

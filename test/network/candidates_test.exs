@@ -1,0 +1,115 @@
+defmodule NativeGossip.Network.CandidatesTest do
+  @moduledoc "Where a peer is dialled if its name and its heartbeats disagree. Only `room1` can dial."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
+  alias NativeGossip.Test.Lan
+  alias NativeGossip.Test.Network.{Filter, Host}
+
+  @moduletag :tmp_dir
+  @same_port ~w(-kernel inet_dist_listen_min 9100 inet_dist_listen_max 9100)
+
+  setup %{network: network, tmp_dir: folder} do
+    hosts_file = Path.join(folder, "hosts")
+    File.write!(hosts_file, "")
+    here = Lan.host(network, 1)
+    Filter.refuse_connections(here)
+
+    %{
+      here: Host.with_hosts_file(here, hosts_file),
+      there: Lan.host(network, 2),
+      hosts: hosts_file
+    }
+  end
+
+  defp start(host, args \\ [], options \\ []),
+    do: host |> Lan.room(args: args) |> Lan.child([heartbeat_interval: 200] ++ options)
+
+  defp dialled(beam, peer) do
+    {address, _port} = Beam.call(beam, NativeGossip.Topology.Distribution, :peer, [peer.name])
+    address
+  end
+
+  test "the address of the name goes first", context do
+    Namespace.ip(context.here.enter, ["route add 10.99.0.2 dev eth0"])
+    Namespace.ip(context.there.enter, ["addr add 10.99.0.2/32 dev lo"])
+    one = start(context.here)
+
+    # On a busy machine, the native resolver may take longer than it is given.
+    Beam.call(one, :inet_db, :set_lookup, [[:file]])
+    Beam.call(one, :inet_db, :add_host, [{10, 99, 0, 2}, [~c"room2"]])
+    other = start(context.there)
+    Mesh.await([one, other])
+    assert dialled(one, other) == {10, 99, 0, 2}
+  end
+
+  for {wrong, address} <- [
+        {"the loopback", "127.0.1.1"},
+        {"this host", "10.77.0.1"},
+        {"an address that no host has", "10.77.0.99"}
+      ] do
+    test "a name that leads to #{wrong} gives way to the source of the heartbeats", context do
+      File.write!(context.hosts, "#{unquote(address)} room2\n")
+      [one, other] = beams = [start(context.here, @same_port), start(context.there, @same_port)]
+      Mesh.await(beams)
+      assert dialled(one, other) == {10, 77, 0, 2}
+    end
+  end
+
+  test "a name that leads to another node doesn't disturb that node", context do
+    File.write!(context.hosts, "10.77.0.3 room2\n")
+    args = @same_port ++ ~w(-connect_all false)
+    [one, third] = for host <- [context.here, Lan.host(context.network, 3)], do: start(host, args)
+    Mesh.await([one, third])
+    Enum.each([one, third], &Lan.count_losses/1)
+
+    Mesh.await_answers([one, third, start(context.there, args)])
+    assert Lan.losses(one) ++ Lan.losses(third) == []
+  end
+
+  test "a candidate that failed isn't dialled again while another one works", context do
+    File.write!(context.hosts, "10.77.0.99 room2\n")
+    [one, other] = beams = [start(context.here), start(context.there)]
+    Mesh.await(beams)
+    Await.until("it has seen that", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
+
+    assert {:ok, {10, 77, 0, 2}, _port, 6} =
+             Beam.call(one, NativeGossip.Epmd, :address_please, [~c"app", ~c"room2", :inet])
+
+    Beam.call(one, Node, :disconnect, [other.name])
+    Mesh.await_answers(beams)
+  end
+
+  test "a name is used as soon as it resolves", context do
+    Namespace.ip(context.here.enter, ["route add 10.99.0.2 dev eth0"])
+    Namespace.ip(context.there.enter, ["addr add 10.99.0.2/32 dev lo"])
+    one = start(context.here)
+    other = start(context.there, ~w(-kernel inet_dist_use_interface {10,99,0,2}))
+    Await.until("it has failed", fn -> Lan.warnings(one) end, &(&1 != []))
+
+    File.write!(context.hosts, "10.99.0.2 room2\n")
+    Mesh.await([one, other], within: 20_000)
+  end
+
+  test "behind NAT, a peer is dialled at the seed that it is heard from", context do
+    Enum.each([context.here, context.there], &Filter.drop_multicast/1)
+    Filter.publish(context.there, "10.77.0.102")
+    options = [broadcast_fallback: false, seeds: ["10.77.0.1", "10.77.0.102"]]
+    [one, other] = beams = for host <- [context.here, context.there], do: start(host, [], options)
+    Mesh.await(beams)
+    assert dialled(one, other) == {10, 77, 0, 102}
+  end
+
+  test "if none works, the finding names each with its outcome", context do
+    File.write!(context.hosts, "10.77.0.3 room2\n")
+    Lan.host(context.network, 3)
+    Filter.refuse_connections(context.there)
+    one = start(context.here)
+    start(context.there, @same_port)
+
+    status = Await.until("it is probed", fn -> "#{Lan.status(one)}" end, &(&1 =~ "tried"))
+    assert status =~ "10.77.0.3:9100 [port_refused]"
+    assert status =~ "10.77.0.2:9100 [port_refused]"
+    assert status =~ "10.77.0.2:4369 [epmd_refused]"
+  end
+end
