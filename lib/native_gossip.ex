@@ -9,10 +9,10 @@ defmodule NativeGossip do
   `topologies/0` instead. Except for `await/2`, they raise `ArgumentError` if the topology isn't running.
   """
 
-  alias NativeGossip.{Await, ClusterMap, Events, Native, Peer, Status}
+  alias NativeGossip.{Await, ClusterMap, Native, Peer, Status}
   alias NativeGossip.Diagnosis.Snapshot
   alias NativeGossip.Options.Child
-  alias NativeGossip.Topology.Directory
+  alias NativeGossip.Topology.{Directory, Event}
 
   @typedoc "The name of a topology in the libcluster config."
   @type topology :: atom
@@ -20,7 +20,7 @@ defmodule NativeGossip do
   @doc false
   @spec child_spec(keyword) :: Supervisor.child_spec()
   def child_spec(options) do
-    [{topology, _spec}] = Child.topologies(options)
+    {topology, _spec} = Child.topology(options)
     %{id: {__MODULE__, topology}, start: {__MODULE__, :start_link, [options]}, type: :supervisor}
   end
 
@@ -29,12 +29,15 @@ defmodule NativeGossip do
 
       {NativeGossip, cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")}
 
-  Takes `:topology` (default: `:lan`), the options of `NativeGossip.Strategy`, and libcluster's `:connect` and
-  `:list_nodes`. With a secret, it has [its own defaults](configuration.md#the-child). With `nil`, it only finds
+  Takes `:topology` (default: `:lan`), the options of `NativeGossip.Strategy`, and libcluster's `:connect`,
+  `:disconnect` and `:list_nodes`. With a secret, it has [its own defaults](configuration.md#the-child). With `nil`, it only finds
   nodes on this machine, whatever the other options say, and `:cluster` defaults to the application's name.
   """
   @spec start_link(keyword) :: Supervisor.on_start()
-  def start_link(options), do: Cluster.Supervisor.start_link([Child.topologies(options), []])
+  def start_link(options) do
+    {topology, spec} = Child.topology(options)
+    Cluster.Supervisor.start_link([[{topology, [strategy: NativeGossip.Strategy] ++ spec}], []])
+  end
 
   @doc """
   Returns the running topologies and the pids of their strategies, sorted by name.
@@ -117,7 +120,7 @@ defmodule NativeGossip do
   def drain(topology) do
     entry = Directory.find!(topology)
     :ok = Native.drain(entry.native)
-    Events.emit(entry.topology, {:node_drained, %{}})
+    Event.emit(entry.topology, {:node_drained, %{}})
   end
 
   @doc """

@@ -4,6 +4,7 @@ defmodule NativeGossip.TelemetryTest do
 
   alias NativeGossip.{Events, Telemetry}
   alias NativeGossip.Test.ReferencePeer
+  alias NativeGossip.Topology.Event
 
   @log "native_gossip.log"
 
@@ -80,14 +81,14 @@ defmodule NativeGossip.TelemetryTest do
   test "the log is a handler that can be detached, attached again, and is not attached twice" do
     assert logged?()
     assert Telemetry.attach_log() == :ok
-    Events.emit(:lan, {:node_drained, %{}})
+    Event.emit(:lan, {:node_drained, %{}})
     assert_received {:line, :info, "draining" <> _}
     refute_received {:line, :info, _}
 
     on_exit(&Telemetry.attach_log/0)
     for _ <- 1..2, do: assert(Telemetry.detach_log() == :ok)
     refute logged?()
-    Events.emit(:lan, {:node_drained, %{}})
+    Event.emit(:lan, {:node_drained, %{}})
     refute_received {:line, :info, _}
 
     assert Telemetry.attach_log() == :ok
@@ -108,8 +109,8 @@ defmodule NativeGossip.TelemetryTest do
   test "log lines carry metadata, and an event without a sentence doesn't end the log" do
     log =
       ExUnit.CaptureLog.capture_log([metadata: [:topology, :node, :finding]], fn ->
-        Events.emit(:lan, {:packets_refused, %{cause: :unheard_of}})
-        Events.emit(:lan, {:name_shared, %{node: "b@h"}})
+        Event.emit(:lan, {:packets_refused, %{cause: :unheard_of}})
+        Event.emit(:lan, {:name_shared, %{node: "b@h"}})
       end)
 
     assert log =~ "cause: :unheard_of"

@@ -39,7 +39,7 @@ defmodule NativeGossip.UpgradeTest do
                new not in [old, nil]
              end)
 
-      assert length(Beam.call(upgraded, :telemetry, :list_handlers, [[]])) ==
+      assert length(Beam.call(upgraded, :telemetry, :list_handlers, [[:native_gossip]])) ==
                length(Events.names() -- [:cluster_polled])
     end
 

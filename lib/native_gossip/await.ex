@@ -23,9 +23,9 @@ defmodule NativeGossip.Await do
   An invalid option raises `ArgumentError`. To wait in your own code, call `NativeGossip.await/2`.
   """
 
-  alias NativeGossip.{Events, Native}
+  alias NativeGossip.Native
   alias NativeGossip.Options.Arguments
-  alias NativeGossip.Topology.Directory
+  alias NativeGossip.Topology.{Directory, Event}
 
   @type nodes :: non_neg_integer | [node]
   @type option ::
@@ -59,7 +59,7 @@ defmodule NativeGossip.Await do
     seen = if seen.heard, do: seen, else: Map.delete(seen, :heard)
     fields = Map.merge(seen, %{awaited: options.nodes, outcome: outcome, alive: Node.alive?()})
     fields = Map.put(fields, :on_timeout, options.on_timeout)
-    Events.emit(options.topology, {:cluster_awaited, fields})
+    Event.emit(options.topology, {:cluster_awaited, fields})
 
     fail? = outcome == :error and options.on_timeout == :fail and Node.alive?()
     if fail?, do: {:error, {:cluster_incomplete, seen}}, else: :ignore

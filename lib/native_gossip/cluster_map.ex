@@ -13,7 +13,7 @@ defmodule NativeGossip.ClusterMap do
   """
 
   alias NativeGossip.ClusterMap.{Answer, Findings, Html, Survey, Text}
-  alias NativeGossip.Diagnosis.Table
+  alias NativeGossip.Diagnosis.{Rules, Table}
   alias NativeGossip.Options.Arguments
   alias NativeGossip.Output.{Json, Words}
 
@@ -159,11 +159,11 @@ defmodule NativeGossip.ClusterMap do
 
   @doc false
   @deprecated "Compare heard_ms yourself"
-  defdelegate recent?(link, hearer), to: NativeGossip.Deprecated
+  def recent?(link, hearer), do: Rules.recent?(link[:heard_ms], hearer[:interval_ms])
 
   @doc false
   @deprecated "See the option :timeout of NativeGossip.map/2"
-  defdelegate timeouts, to: NativeGossip.Deprecated
+  def timeouts, do: {6_000, 500..600_000}
 
   defimpl String.Chars do
     def to_string(map), do: @for.text(map)

@@ -37,12 +37,12 @@ defmodule NativeGossip.Native do
 
   `node` is the present name of this node. With `:nonode@nohost`, no heartbeats are sent. With `:dynamic`, neither, but the
   loop announces every node that it hears, since this node gets its name from the first one it connects to. With `debug`, each heartbeat is an
-  event. `NativeGossip.Events` lists the events.
+  event. `NativeGossip.Topology.Event` lists the events.
 
   Raises `ErlangError` with `{code, text}`, like `open/2`, if the system can't wait for packets.
   """
   @spec serve(t, node | :dynamic, debug :: boolean, slice :: non_neg_integer) ::
-          {:serving | :stopped, [NativeGossip.Events.t()]}
+          {:serving | :stopped, [NativeGossip.Topology.Event.t()]}
   def serve(_loop, _node, _debug, _slice), do: :erlang.nif_error(:not_loaded)
 
   @doc """

@@ -114,7 +114,7 @@ defmodule NativeGossip.Peer do
 
   @doc false
   @deprecated "See the type state_name"
-  defdelegate state_names, to: NativeGossip.Deprecated
+  def state_names, do: [:connected, :announced, :waiting, :backing_off, :leaving, :left, :down]
 
   @titles ["name", "state", "heard", "from", "interface", "sends", "lost", "clock"]
 

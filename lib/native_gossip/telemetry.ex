@@ -1,13 +1,13 @@
 defmodule NativeGossip.Telemetry do
   alias NativeGossip.Events
-  alias NativeGossip.Diagnosis.Snapshot
+  alias NativeGossip.Diagnosis.{Rules, Snapshot}
   alias NativeGossip.Output.Log
-  alias NativeGossip.Topology.Directory
+  alias NativeGossip.Topology.{Directory, Event}
 
   rows =
     for name <- Events.names() do
       {always, optional} = Events.fields(name)
-      fields = Enum.split_with(always ++ optional, &Events.measurement?/1)
+      fields = Enum.split_with(always ++ optional, &Event.measurement?/1)
       format = &if(&1 in optional, do: "`#{&1}`?", else: "`#{&1}`")
       cells = for list <- Tuple.to_list(fields), do: [Enum.map_join(list, ", ", format), " | "]
       "| `#{inspect(Events.telemetry(name))}` | #{cells}#{Events.meaning(name)} |\n"
@@ -55,6 +55,9 @@ defmodule NativeGossip.Telemetry do
   # Metadata with few values. Node names aren't among them: anyone can forge those.
   @tags [:cause, :fault, :warning, :outcome]
 
+  @log "native_gossip.log"
+  @logged Map.new(Events.names() -- [:cluster_polled], &{Events.telemetry(&1), &1})
+
   @doc "Returns the names of all events."
   @spec events() :: [[atom, ...]]
   def events, do: Enum.map(Events.names(), &Events.telemetry/1)
@@ -74,7 +77,7 @@ defmodule NativeGossip.Telemetry do
   def poll do
     Enum.each(Directory.all(), fn entry ->
       with %{} = gauges <- measure(Snapshot.take(entry)),
-           do: Events.emit(entry.topology, {:cluster_polled, gauges})
+           do: Event.emit(entry.topology, {:cluster_polled, gauges})
     end)
   end
 
@@ -108,7 +111,7 @@ defmodule NativeGossip.Telemetry do
 
     for name <- Events.names() -- [:heartbeat_sent, :heartbeat_received],
         {fields, _optional} = Events.fields(name),
-        measurement <- Enum.filter([:count | fields], &Events.measurement?/1) do
+        measurement <- Enum.filter([:count | fields], &Event.measurement?/1) do
       {kind, tags, options} = metric(measurement)
       tags = [:topology | Enum.filter(fields, &(&1 in tags))]
       path = Enum.join(Events.telemetry(name) ++ [measurement], ".")
@@ -131,9 +134,32 @@ defmodule NativeGossip.Telemetry do
   Lines carry the Logger metadata `topology`, `node` (the node the line is about, as a string) and `finding` (the code).
   """
   @spec attach_log() :: :ok
-  defdelegate attach_log, to: Log, as: :attach
+  def attach_log do
+    _ = :telemetry.attach_many(@log, Map.keys(@logged), &__MODULE__.log/4, nil)
+    :ok
+  catch
+    # Telemetry isn't started, and warns about that itself.
+    :exit, _reason -> :ok
+  end
 
   @doc "Stops logging events, for example to log them with your own handler and `NativeGossip.Events`."
   @spec detach_log() :: :ok
-  defdelegate detach_log, to: Log, as: :detach
+  def detach_log, do: with({:error, :not_found} <- :telemetry.detach(@log), do: :ok)
+
+  @doc false
+  @spec log([atom], map, map, nil) :: :ok
+  def log(event, measurements, metadata, nil) do
+    {name, fields} = {@logged[event], Map.merge(metadata, measurements)}
+    finding = Rules.of_event({name, fields})
+
+    Log.write(
+      Events.level(name, fields),
+      Events.sentence(name, fields),
+      fields,
+      finding && finding.code
+    )
+  rescue
+    # Telemetry would detach the handler for good.
+    _error -> :logger.warning("#{inspect(event)} #{inspect(Map.merge(metadata, measurements))}")
+  end
 end

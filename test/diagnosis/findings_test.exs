@@ -4,7 +4,7 @@ defmodule NativeGossip.FindingsTest do
 
   alias NativeGossip.{Doctor, Events, Finding, Native, Probe, Status}
   alias NativeGossip.Diagnosis.{Rules, Table}
-  alias NativeGossip.Output.Log
+  alias NativeGossip.Topology.Throttle
 
   @ip {10, 0, 0, 6}
   @eth0 %{name: "eth0", index: 2, address: {10, 0, 0, 5}}
@@ -96,7 +96,7 @@ defmodule NativeGossip.FindingsTest do
   test "a state that changes all day takes 17 log lines, and one that stays takes one" do
     for {state_at, lines} <- [{& &1, 17}, {fn _ -> :same end, 1}] do
       {logged, _} =
-        Enum.map_reduce(0..86_400_000//5_000, nil, &Log.throttle(&2, state_at.(&1), &1))
+        Enum.map_reduce(0..86_400_000//5_000, nil, &Throttle.check(&2, state_at.(&1), &1))
 
       assert Enum.count(logged, & &1) == lines
     end

@@ -41,6 +41,8 @@ defmodule NativeGossip.Network.SeedsTest do
     lead(file, "10.77.0.3")
     look_up(first)
     Mesh.await(beams)
+    assert "resolved the seed app.test to 10.77.0.3" in Lan.lines(first, :info)
+    assert Enum.count(Lan.lines(first, :warning), &(&1 =~ "[seed_unresolved]")) == 1
   end
 
   # As users' nodes do, they connect to whom their neighbours know.

@@ -4,7 +4,7 @@ defmodule NativeGossip.Options.ChildTest do
   alias NativeGossip.Options
 
   defp options(given) do
-    [lan: spec] = Options.Child.topologies([secret: "the secret of this test"] ++ given)
+    {:lan, spec} = Options.Child.topology([secret: "the secret of this test"] ++ given)
     options = Options.validate!(spec[:config], :lan)
     assert Options.Rules.warnings(options, spec[:config]) == []
     {options.multicast_if, options.broadcast_fallback, options.warn_interfaces}

@@ -3,7 +3,7 @@ defmodule NativeGossip.ClusterMap.Findings do
   # Compares what the nodes of a map hear, and merges the findings that they report themselves.
 
   alias NativeGossip.{ClusterMap, Finding}
-  alias NativeGossip.Diagnosis.Rules
+  alias NativeGossip.Diagnosis.{Rules, Table}
   alias NativeGossip.Output.Words
 
   @typedoc """
@@ -148,6 +148,15 @@ defmodule NativeGossip.ClusterMap.Findings do
       nodes: Enum.uniq(seen_by ++ finding.nodes),
       sentence: Words.printable(Finding.sentence(finding))
     })
-    |> Map.merge(NativeGossip.Deprecated.map_fields(finding))
+    |> Map.merge(deprecated(finding))
+  end
+
+  defp deprecated(%{code: code, level: level}) do
+    cond do
+      code in Table.codes(:network) -> %{kind: code, note: level == :info}
+      code in Table.codes(:connection) -> %{kind: :not_connected, note: false}
+      code in Table.codes(:packets) -> %{kind: :refuses, note: true}
+      true -> %{kind: :fault, note: level == :info}
+    end
   end
 end

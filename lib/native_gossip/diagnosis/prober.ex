@@ -6,8 +6,7 @@ defmodule NativeGossip.Diagnosis.Prober do
 
   alias NativeGossip.{Peer, Probe}
   alias NativeGossip.Diagnosis.{Causes, Rules, Snapshot}
-  alias NativeGossip.Output.Log
-  alias NativeGossip.Topology.{Directory, Reporter}
+  alias NativeGossip.Topology.{Directory, Reporter, Throttle}
 
   # Erlang may give its reason with the next attempt, or that attempt may succeed.
   @second_look_ms 5_000
@@ -37,7 +36,7 @@ defmodule NativeGossip.Diagnosis.Prober do
 
   def handle_cast({:found, %{node: node} = result, new_problem?}, %{log: log} = state) do
     history = if new_problem? && log[node], do: %{log[node] | state: nil}, else: log[node]
-    {log?, history} = Log.throttle(history, result.cause)
+    {log?, history} = Throttle.check(history, result.cause)
     if log?, do: Reporter.report(state.entry, {:connect_failed, %{node: node, probe: result}})
     log = if map_size(log) < @max_nodes, do: log, else: %{}
     {:noreply, %{state | log: Map.put(log, node, history)}}

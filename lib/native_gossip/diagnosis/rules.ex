@@ -4,17 +4,20 @@ defmodule NativeGossip.Diagnosis.Rules do
   # them to the current state. The core decides which peers have a problem. Its thresholds are repeated here for the
   # facts of other nodes.
 
-  alias NativeGossip.{Events, Finding, Probe, Status}
+  alias NativeGossip.{Finding, Probe, Status}
   alias NativeGossip.Diagnosis.{Causes, Evidence, Table}
   alias NativeGossip.Options.Address
   alias NativeGossip.Output.Words
-  alias NativeGossip.Topology.Distribution
+  alias NativeGossip.Topology.{Distribution, Event}
 
   # See `recent` in pace.rs, and link.rs.
   @silent_intervals 6
   @shortest_silence_ms 30_000
   @lossy_percent 5
   @lossy_packets 3
+
+  # How the heartbeats of a cluster with another secret are refused.
+  @foreign [:undecryptable, :unsealed, :signature, :malformed]
 
   @doc "Whether something that happened this long ago still describes the present."
   @spec recent?(ago_ms :: integer | nil, interval_ms :: integer | nil) :: boolean
@@ -35,12 +38,22 @@ defmodule NativeGossip.Diagnosis.Rules do
   def loss(%{received: received, missing: missing}, sender),
     do: [sender: sender, missing: missing, of: received + missing]
 
+  @spec level(Event.name(), fields :: map) :: :debug | :info | :warning
+  def level(:packets_refused, %{cause: :doctor}), do: :info
+  def level(:packets_refused, %{cause: cause, alone: false}) when cause in @foreign, do: :info
+  def level(:packets_refused, %{cause: cause}), do: elem(Table.row(cause), 1)
+  def level(:clock_moved, %{off_ms: 0}), do: :info
+  def level(:cluster_awaited, fields) when fields.outcome == :ok when not fields.alive, do: :info
+  def level(:node_unnamed, %{expected: true}), do: :info
+  def level(:option_warning, %{warning: :local_only}), do: :info
+  def level(name, _fields), do: Event.describe(name).level
+
   @doc "The finding that an event reports, if any."
-  @spec of_event(Events.t()) :: Finding.t() | nil
+  @spec of_event(Event.t()) :: Finding.t() | nil
   def of_event({:packets_refused, %{cause: :doctor}}), do: nil
 
   def of_event({:packets_refused = name, fields}),
-    do: %{Finding.new(fields.cause, fields) | level: Events.level(name, fields)}
+    do: %{Finding.new(fields.cause, fields) | level: level(name, fields)}
 
   def of_event({:fault_raised, fault}), do: Finding.new(fault.fault, explain(fault))
   def of_event({:option_warning, fields}), do: Finding.new(fields.warning, fields)
@@ -49,7 +62,7 @@ defmodule NativeGossip.Diagnosis.Rules do
   def of_event({:connect_failed, fields}), do: Probe.finding(fields.probe)
 
   def of_event({name, fields}) when name in [:node_unnamed, :node_stopped],
-    do: %{Finding.new(:not_alive) | level: Events.level(name, fields)}
+    do: %{Finding.new(:not_alive) | level: level(name, fields)}
 
   def of_event({name, %{node: node, off_ms: off_ms}})
       when name in [:clock_off, :unproven, :clock_moved] and off_ms != 0,
@@ -73,7 +86,7 @@ defmodule NativeGossip.Diagnosis.Rules do
     do: [off_ms: off_ms, direction: if(off_ms < 0, do: "behind", else: "ahead of")]
 
   @doc "The open findings of a topology. `warnings` are the events that still apply."
-  @spec of_topology(Status.t(), facts :: map, [Events.t()]) :: [Finding.t()]
+  @spec of_topology(Status.t(), facts :: map, [Event.t()]) :: [Finding.t()]
   def of_topology(status, facts, warnings) do
     events = Enum.map(status.faults, &{:fault_raised, &1}) ++ refusals(status, facts) ++ warnings
 

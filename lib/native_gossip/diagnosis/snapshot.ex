@@ -2,9 +2,9 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   @moduledoc false
   # The facts about a topology at one moment, and the status that follows from them.
 
-  alias NativeGossip.{Events, Native, Peer, Status}
+  alias NativeGossip.{Native, Peer, Status}
   alias NativeGossip.Diagnosis.{Causes, Rules}
-  alias NativeGossip.Topology.{Directory, Loop, NodeWatch}
+  alias NativeGossip.Topology.{Directory, Event, Loop, NodeWatch}
 
   @typedoc "`failing` has the problems of connections by name, each with its `probe`. `peers` is empty unless asked for."
   @type t :: %{
@@ -39,7 +39,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     {Native.status(native), if(wanted == :peers, do: Native.peers(native), else: []), hidden}
   end
 
-  @spec new({map, [map], [String.t()]}, topology :: term, [Events.t()]) :: t
+  @spec new({map, [map], [String.t()]}, topology :: term, [Event.t()]) :: t
   def new({fields, peers, hidden}, topology, warnings) do
     maps = for key <- [:counters, :last_refused, :peers], do: {key, Map.new(fields[key])}
     status = struct(Status, Enum.into([topology: topology] ++ maps, fields))

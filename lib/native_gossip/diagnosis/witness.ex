@@ -7,6 +7,7 @@ defmodule NativeGossip.Diagnosis.Witness do
   use GenServer
 
   alias NativeGossip.Diagnosis.Causes
+  alias NativeGossip.Topology.Connector
 
   # If two nodes dial each other, only one attempt gives the cause. So for this long, a vaguer reason doesn't replace it.
   @crossing_ms 10_000
@@ -31,6 +32,13 @@ defmodule NativeGossip.Diagnosis.Witness do
     caller = self()
     spawn(fn -> Node.alive?() && find_setup(node, Process.monitor(caller), @pauses) end)
   end
+
+  @doc false
+  @spec attempt([atom], map, map, nil) :: term
+  def attempt([Connector, :started], _, %{node: node}, nil), do: observe(node)
+
+  def attempt([Connector, :crashed], _, %{node: node, reason: reason}, nil),
+    do: Causes.put(node, :attempt, {:connect_crashed, reason})
 
   defp note(node, {proven, _} = reason) do
     {known, _} = Causes.get(node, :attempt, @crossing_ms) || {nil, nil}
@@ -128,6 +136,8 @@ defmodule NativeGossip.Diagnosis.Witness do
     # So that terminate/2 is called.
     Process.flag(:trap_exit, true)
     _ = :logger.add_handler(__MODULE__, __MODULE__, %{level: :warning})
+    events = [[Connector, :started], [Connector, :crashed]]
+    _ = :telemetry.attach_many(__MODULE__, events, &__MODULE__.attempt/4, nil)
     :ok = :net_kernel.monitor_nodes(true, [:nodedown_reason, node_type: :all])
     {:ok, Causes.new()}
   end
@@ -144,5 +154,8 @@ defmodule NativeGossip.Diagnosis.Witness do
   end
 
   @impl GenServer
-  def terminate(_reason, _table), do: :logger.remove_handler(__MODULE__)
+  def terminate(_reason, _table) do
+    _ = :telemetry.detach(__MODULE__)
+    :logger.remove_handler(__MODULE__)
+  end
 end

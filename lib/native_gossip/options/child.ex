@@ -1,6 +1,6 @@
 defmodule NativeGossip.Options.Child do
   @moduledoc false
-  # Turns the options of the child `NativeGossip` into libcluster's topologies.
+  # Turns the options of the child `NativeGossip` into a topology of libcluster, without its strategy.
 
   alias NativeGossip.Options.{Address, Type}
 
@@ -8,15 +8,15 @@ defmodule NativeGossip.Options.Child do
   @need_secret ~w(multicast_if multicast_addr if_addr broadcast_only broadcast_fallback)a ++
                  ~w(seeds authentication seal resolve)a
 
-  @spec topologies(keyword) :: [{atom, keyword}, ...]
-  def topologies(options) do
+  @spec topology(keyword) :: {atom, keyword}
+  def topology(options) do
     if not Keyword.keyword?(options),
       do: raise(ArgumentError, "options of NativeGossip: expected a keyword list")
 
     {topology, options} = Keyword.pop(options, :topology, :lan)
     {of_libcluster, config} = Keyword.split(options, [:connect, :disconnect, :list_nodes])
     config = Keyword.put_new(complete(config, config[:secret]), :warn_unnamed, false)
-    [{topology, [strategy: NativeGossip.Strategy, config: config] ++ of_libcluster}]
+    {topology, [config: config] ++ of_libcluster}
   end
 
   # Only the label keeps two projects on one machine apart.

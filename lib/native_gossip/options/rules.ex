@@ -2,7 +2,7 @@ defmodule NativeGossip.Options.Rules do
   @moduledoc false
   # Which options don't fit together, and which are valid but probably a mistake.
 
-  alias NativeGossip.{Events, Options}
+  alias NativeGossip.Options
   alias NativeGossip.Options.Address
 
   # In bytes. Anyone who records a heartbeat can test guesses offline, and there is no key stretching: a secret needs
@@ -61,7 +61,9 @@ defmodule NativeGossip.Options.Rules do
   end
 
   @doc "Warnings about valid options. `config` is what the user gave."
-  @spec warnings(Options.t(), config :: keyword, {family :: atom, name :: atom}) :: [Events.t()]
+  @spec warnings(Options.t(), config :: keyword, {family :: atom, name :: atom}) :: [
+          {:option_warning, map}
+        ]
   def warnings(options, config, os \\ :os.type()) do
     checks = secret_warnings(options, config) ++ network_warnings(options) ++ bound(options, os)
     warnings = for {warning, true} <- checks, do: warning

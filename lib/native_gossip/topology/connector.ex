@@ -4,9 +4,7 @@ defmodule NativeGossip.Topology.Connector do
   # limits their number. The owner traps exits and passes unknown messages to `ended/2`.
 
   alias Cluster.Strategy.State
-  alias NativeGossip.Diagnosis.{Causes, Witness}
-  alias NativeGossip.Output.Log
-  alias NativeGossip.Topology.Distribution
+  alias NativeGossip.Topology.{Distribution, LogFilter}
 
   # The deadline is for a custom `connect` that hangs. Erlang gives each of these steps `net_setuptime` (7 s by default)
   # and should time out first: finding the port, connecting, and two rounds of the handshake.
@@ -49,17 +47,12 @@ defmodule NativeGossip.Topology.Connector do
   @doc "Runs in the task."
   @spec attempt(State.t(), node) :: :ok | {:error, term}
   def attempt(%State{topology: topology, connect: connect, list_nodes: list_nodes}, node) do
-    Log.drop_libcluster_lines()
+    LogFilter.enable()
 
     Cluster.Strategy.connect_nodes(topology, {__MODULE__, :connect, [connect]}, list_nodes, [node])
   catch
     kind, reason ->
-      Causes.put(
-        node,
-        :attempt,
-        {:connect_crashed, Exception.format_banner(kind, reason, __STACKTRACE__)}
-      )
-
+      emit(:crashed, %{node: node, reason: Exception.format_banner(kind, reason, __STACKTRACE__)})
       :erlang.raise(kind, reason, __STACKTRACE__)
   end
 
@@ -72,14 +65,17 @@ defmodule NativeGossip.Topology.Connector do
   @doc false
   @spec disconnecting(State.t(), node) :: :ok | {:error, term}
   def disconnecting(%State{topology: topology} = cluster, node) do
-    Log.drop_libcluster_lines()
+    LogFilter.enable()
     Cluster.Strategy.disconnect_nodes(topology, cluster.disconnect, cluster.list_nodes, [node])
   end
 
   @doc "Calls the topology's `connect`."
   @spec connect({module, atom, list}, node) :: term
   def connect({module, function, arguments}, node) do
-    _ = Witness.observe(node)
+    emit(:started, %{node: node})
     apply(module, function, arguments ++ [node])
   end
+
+  # These events aren't public. Their handler runs in the process that connects.
+  defp emit(step, facts), do: :telemetry.execute([__MODULE__, step], %{}, facts)
 end

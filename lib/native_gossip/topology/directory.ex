@@ -5,8 +5,9 @@ defmodule NativeGossip.Topology.Directory do
   # Each strategy owns an ETS table with this module's name. So an entry lasts exactly as long as its strategy, whatever
   # happens to the application, and two supervisors may use the same topology name.
 
-  alias NativeGossip.{Events, Native, Options}
+  alias NativeGossip.{Native, Options}
   alias NativeGossip.Output.Words
+  alias NativeGossip.Topology.Event
 
   @typedoc "`options` has no secret, so that crash reports and `:sys.get_state/1` can't show it."
   @type entry :: %{
@@ -16,12 +17,12 @@ defmodule NativeGossip.Topology.Directory do
           table: :ets.tid(),
           options: map,
           heartbeat_form: Options.heartbeat_form(),
-          warnings: [Events.t()],
+          warnings: [Event.t()],
           fingerprint: non_neg_integer
         }
 
   @doc "Registers the caller's topology. It is found as soon as it has a `:loop`."
-  @spec register(topology :: term, Native.t(), Options.t(), [Events.t()]) :: entry
+  @spec register(topology :: term, Native.t(), Options.t(), [Event.t()]) :: entry
   def register(topology, native, options, warnings) do
     entry = %{
       topology: topology,

@@ -7,7 +7,6 @@ defmodule NativeGossip.Topology.Loop do
   use GenServer
 
   alias NativeGossip.{Native, Options}
-  alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Directory, Distribution, NodeWatch, Reporter}
 
@@ -41,10 +40,8 @@ defmodule NativeGossip.Topology.Loop do
     error -> raise readable(error, failed.())
   end
 
-  defp readable(%ErlangError{original: {errno, text}}, failed) when is_binary(text) do
-    hint = Table.hint(:socket, elem(:os.type(), 1), errno)
-    RuntimeError.exception(Enum.join(["#{failed}: #{text}" | List.wrap(hint)], ". "))
-  end
+  defp readable(%ErlangError{original: {_errno, text}}, failed) when is_binary(text),
+    do: RuntimeError.exception("#{failed}: #{text}. Raise the limit of open files (ulimit -n)")
 
   defp readable(error, _failed), do: error
 

@@ -2,7 +2,7 @@ defmodule NativeGossip.Topology.NodeWatch do
   @moduledoc false
   # Decides when to warn about this node's name and cookie.
 
-  alias NativeGossip.Events
+  alias NativeGossip.Topology.{Directory, Event}
 
   # Long enough for an application that calls Node.start/2 while it starts.
   @grace_ms 5_000
@@ -10,7 +10,7 @@ defmodule NativeGossip.Topology.NodeWatch do
   @type t :: {:unnamed_since, ms :: integer} | :unnamed | :named
 
   @doc "Takes note of whether the node is alive. Returns the event to emit, once for each change."
-  @spec observe(t, alive? :: boolean, now_ms :: integer) :: {Events.name() | nil, t}
+  @spec observe(t, alive? :: boolean, now_ms :: integer) :: {Event.name() | nil, t}
   def observe({:unnamed_since, _}, true, _now), do: {nil, :named}
 
   def observe({:unnamed_since, since}, false, now) when now - since >= @grace_ms,
@@ -26,7 +26,7 @@ defmodule NativeGossip.Topology.NodeWatch do
   A cookie that Erlang generates has twenty letters, which all follow from a 36-bit number (auth.erl). A node that
   connects sends a digest of its cookie, so anyone who can forge a heartbeat can search for it offline.
   """
-  @spec warnings(NativeGossip.Topology.Directory.entry()) :: [Events.t()]
+  @spec warnings(Directory.entry()) :: [Event.t()]
   def warnings(%{options: options} = entry) do
     cond do
       not Node.alive?() -> [{:node_unnamed, %{node: node(), expected: not options.warn_unnamed}}]

@@ -4,8 +4,7 @@ defmodule NativeGossip.Topology.Reporter do
 
   use GenServer
 
-  alias NativeGossip.Events
-  alias NativeGossip.Topology.{Directory, NodeWatch}
+  alias NativeGossip.Topology.{Directory, Event, NodeWatch}
 
   # Events that may wait for a handler. With libcluster's debug flag, each heartbeat is one.
   @backlog 10_000
@@ -14,7 +13,7 @@ defmodule NativeGossip.Topology.Reporter do
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
   @doc "Queues an event, or drops it if too many are waiting. `:named` stands for the warnings about a new name."
-  @spec report(Directory.entry(), Events.t() | :named) :: :ok
+  @spec report(Directory.entry(), Event.t() | :named) :: :ok
   def report(entry, event) do
     with pid when is_pid(pid) <- Directory.get(entry, :reporter),
          {_, waiting} when waiting < @backlog <- Process.info(pid, :message_queue_len),
@@ -31,7 +30,7 @@ defmodule NativeGossip.Topology.Reporter do
 
   @impl true
   def handle_cast(event, entry) do
-    Enum.each(expand(event, entry), &Events.emit(entry.topology, &1))
+    Enum.each(expand(event, entry), &Event.emit(entry.topology, &1))
     {:noreply, entry}
   end
 

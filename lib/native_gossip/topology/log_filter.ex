@@ -1,0 +1,24 @@
+defmodule NativeGossip.Topology.LogFilter do
+  @moduledoc false
+  # Drops the line that libcluster logs for each of our attempts, because the core reports changes instead.
+
+  @lines ["] connected to ", "] unable to connect to ", "] disconnected from "]
+
+  @spec add() :: :ok | {:error, term}
+  def add, do: :logger.add_primary_filter(__MODULE__, {&__MODULE__.filter/2, nil})
+
+  @spec remove() :: :ok | {:error, term}
+  def remove, do: :logger.remove_primary_filter(__MODULE__)
+
+  @doc "Turns the filter on for the calling process. Whatever else runs in it can still log."
+  @spec enable() :: term
+  def enable, do: Process.put(__MODULE__, true)
+
+  @spec filter(:logger.log_event(), nil) :: :stop | :ignore
+  def filter(%{meta: %{mfa: {Cluster.Logger, _, _}}, msg: {:string, line}}, nil) do
+    attempt? = String.contains?(IO.chardata_to_string(line), @lines)
+    if Process.get(__MODULE__) && attempt?, do: :stop, else: :ignore
+  end
+
+  def filter(_event, nil), do: :ignore
+end
