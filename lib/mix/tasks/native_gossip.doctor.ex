@@ -39,7 +39,7 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
     allow: :keep
   ]
 
-  # test/surface_test.exs reads them.
+  # surface_test.exs reads them.
   Module.register_attribute(__MODULE__, :switches, persist: true)
   @switches [topology: :string, json: :boolean] ++ @options ++ @config
 

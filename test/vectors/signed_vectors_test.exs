@@ -11,7 +11,7 @@ defmodule NativeGossip.SignedVectorsTest do
 
   @moduletag :tmp_dir
 
-  @vectors Path.expand("../native/core/tests/vectors", __DIR__)
+  @vectors Path.expand("../../native/core/tests/vectors", __DIR__)
   @ours Path.join(@vectors, "signed_elixir.json")
   @given Path.join(@vectors, "signed.json")
 
