@@ -84,7 +84,8 @@ defmodule NativeGossip.ClusterMap do
     nodes = Enum.sort_by(nodes, &{&1.status != :answered, &1.status == :gone, &1.name})
     fields = Map.take(survey, [:topology, :node, :timeout_ms])
     map = struct!(__MODULE__, Map.merge(fields, %{at: at, nodes: nodes}))
-    %{map | findings: Enum.reject(Findings.of(map, answers), &(&1.code in omitted))}
+    omitted? = &(&1.code in omitted and Rules.advice?(&1))
+    %{map | findings: Enum.reject(Findings.of(map, answers), omitted?)}
   end
 
   # The nodes that weren't asked, with their status.

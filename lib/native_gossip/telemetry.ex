@@ -48,7 +48,7 @@ defmodule NativeGossip.Telemetry do
   | `failing`, `missing`, `of`, `some` | how many seeds or interfaces fail, out of how many, and the first three |
   | `awaited`, `outcome`, `alive` | the `:nodes` option, `:ok` or `:error`, and whether this node has a name |
   | `connected`, `absent`, `heard`, `waited_ms` | see `NativeGossip.await/2` |
-  | `option`, `suggestion`, `expected` | a key of the config, the option that it resembles, and whether `warn_unnamed` is off |
+  | `option`, `suggestion`, `expected` | a key of the config, the option that it resembles, and whether a missing name or secret seems intended |
   | `loops`, `schedulers` | the number of topologies and of dirty IO schedulers |
   """
 

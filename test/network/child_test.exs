@@ -37,7 +37,7 @@ defmodule NativeGossip.ChildTest do
   end
 
   test "without one, only this project's nodes on this machine do", %{host: host} = context do
-    wide = [multicast_if: :all, seeds: host.broadcast, authentication: :required]
+    wide = [multicast_if: :all, multicast_addr: host.broadcast]
     beam = &Lan.beam(&1, name: &2, cookie: "QWERTYUIOPASDFGHJKLZ")
     [one, _] = beams = for name <- ~w(a b), do: start(beam.(host, name), wide)
     start(beam.(Lan.host(context.network, 2), "far"), wide)
@@ -54,6 +54,16 @@ defmodule NativeGossip.ChildTest do
           page(one, one.name)
         ],
         do: assert("#{view}" =~ "[local_only]")
+  end
+
+  test "a release whose secret was forgotten has a warning everywhere", %{host: host} do
+    beam = start(Lan.beam(host, env: [{"RELEASE_NAME", "my_app"}]))
+    assert ["[local_only] " <> _] = Lan.lines(beam, :warning)
+    assert %{findings: 1} = Beam.call(beam, Inside, :gauges, [])
+    assert page(beam, beam.name) =~ ~r/1 finding.*alert-danger.*\[local_only\]/s
+
+    for view <- [Lan.status(beam), Beam.call(beam, NativeGossip, :map, [:lan]), Lan.doctor(beam)],
+        do: assert([%{code: :local_only, level: :warning}] = view.findings)
   end
 
   test "a node without a name gets no warning, and doesn't wait", %{host: host} do

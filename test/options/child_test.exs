@@ -22,6 +22,24 @@ defmodule NativeGossip.Options.ChildTest do
     assert options(multicast_ttl: 0) == {:all, false, false}
   end
 
+  test "without a secret, options for other hosts cause a warning, unless the loopback is named" do
+    for {given, expected?} <- [
+          {[], true},
+          {[seeds: nil, multicast_if: nil], true},
+          {[seeds: " "], true},
+          {[seeds: ["tasks.app"]], false},
+          {[authentication: "required\n", multicast_if: "eth0"], false},
+          {[seeds: "app", multicast_if: " 127.0.0.1\n"], true},
+          {[authentication: :required, multicast_if: {127, 0, 0, 1}], true},
+          {[authentication: :required, multicast_if: ["lo"]], true}
+        ] do
+      {:lan, [config: config]} = Options.Child.topology([secret: nil] ++ given)
+
+      assert Options.Rules.warnings(Options.validate!(config, :lan), config) ==
+               [option_warning: %{warning: :local_only, expected: expected?}]
+    end
+  end
+
   test "a child that broadcasts gets no option that has no effect" do
     assert options(multicast_addr: " 10.0.0.255\n") == {nil, false, true}
     assert options(multicast_addr: "10.0.0.255", broadcast_only: "yes") == {nil, false, true}

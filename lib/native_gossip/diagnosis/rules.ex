@@ -45,18 +45,20 @@ defmodule NativeGossip.Diagnosis.Rules do
   def level(:clock_moved, %{off_ms: 0}), do: :info
   def level(:cluster_awaited, fields) when fields.outcome == :ok when not fields.alive, do: :info
   def level(:node_unnamed, %{expected: true}), do: :info
-  def level(:option_warning, %{warning: :local_only}), do: :info
+
+  def level(:option_warning, %{warning: :local_only} = fields),
+    do: if(fields[:expected] == false, do: :warning, else: :info)
+
   def level(name, _fields), do: Event.describe(name).level
 
   @doc "The finding that an event reports, if any."
   @spec of_event(Event.t()) :: Finding.t() | nil
   def of_event({:packets_refused, %{cause: :doctor}}), do: nil
 
-  def of_event({:packets_refused = name, fields}),
-    do: %{Finding.new(fields.cause, fields) | level: level(name, fields)}
+  def of_event({name, fields}) when name in [:packets_refused, :option_warning],
+    do: %{Finding.new(fields[:cause] || fields.warning, fields) | level: level(name, fields)}
 
   def of_event({:fault_raised, fault}), do: Finding.new(fault.fault, explain(fault))
-  def of_event({:option_warning, fields}), do: Finding.new(fields.warning, fields)
   def of_event({:twin_awaited, fields}), do: Finding.new(:twin, Map.put(fields, :waiting, true))
   def of_event({:peer_unreachable, fields}), do: Finding.new(:not_connected, fields)
   def of_event({:connect_failed, fields}), do: Probe.finding(fields.probe)
@@ -129,13 +131,13 @@ defmodule NativeGossip.Diagnosis.Rules do
 
   @doc "Adds that no other node is heard, unless a finding already explains why."
   @spec alone([Finding.t()]) :: [Finding.t()]
-  def alone(findings) do
-    advice = Table.codes(:config)
+  def alone(findings),
+    do: if(Enum.all?(findings, &advice?/1), do: [Finding.new(:alone) | findings], else: findings)
 
-    if Enum.all?(findings, &(&1.code in advice)),
-      do: [Finding.new(:alone) | findings],
-      else: findings
-  end
+  @doc "Whether a finding is about the config, and doesn't keep nodes from meeting by itself."
+  @spec advice?(%{:code => atom, :level => atom, optional(atom) => term}) :: boolean
+  def advice?(%{code: :local_only, level: level}), do: level == :info
+  def advice?(%{code: code}), do: code in Table.codes(:config)
 
   defp of_twin(nil, _node), do: []
   defp of_twin(twin, node), do: [Finding.new(:name_shared, node: node), Finding.new(:twin, twin)]

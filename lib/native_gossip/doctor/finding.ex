@@ -12,7 +12,8 @@ defmodule NativeGossip.Doctor.Kind do
     join_refused: {"the group can be joined", [:join, :join_limit]},
     send_refused: {"packets can be sent", [:send_by, :send_to]},
     own_unheard: {"this host hears its own packets", [:no_echo]},
-    secret: {"all nodes have the same secret", [:undecryptable, :unsealed, :signature]},
+    secret:
+      {"all nodes have the same secret", [:undecryptable, :unsealed, :signature, :local_only]},
     name_shared: {"each node has its own name", [:name_shared, :twin]},
     clock: {"the clocks agree within a minute", [:clock, :stale]},
     unsigned: {"all nodes sign", [:unsigned]},

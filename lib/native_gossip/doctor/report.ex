@@ -21,7 +21,6 @@ defmodule NativeGossip.Doctor.Report do
   @type t :: %__MODULE__{facts: map, findings: [struct], notes: [Finding.t()]}
 
   @connection [:not_connected | Table.codes(:connection)]
-  @config Table.codes(:config)
 
   # Nodes that the text lists.
   @listed 20
@@ -45,7 +44,7 @@ defmodule NativeGossip.Doctor.Report do
       &(not alone? and &1.facts[:cause] != nil and &1.level != elem(Table.row(&1.code), 1))
 
     found = found |> Enum.uniq() |> Finding.sort()
-    {notes, findings} = Enum.split_with(found, &(&1.code in @config or foreign?.(&1)))
+    {notes, findings} = Enum.split_with(found, &(Rules.advice?(&1) or foreign?.(&1)))
 
     %__MODULE__{facts: facts, findings: Enum.map(findings, &Doctor.Finding.from/1), notes: notes}
   end

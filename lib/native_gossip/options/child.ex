@@ -24,10 +24,10 @@ defmodule NativeGossip.Options.Child do
     label =
       for {:ok, application} <- [:application.get_application()], do: {:cluster, "#{application}"}
 
-    Keyword.merge(
-      [secret: nil, multicast_if: "127.0.0.1"] ++ label,
-      Keyword.drop(config, @need_secret)
-    )
+    # The module's own key isn't an option. It tells the strategy to warn.
+    mark = if forgotten?(config), do: [{__MODULE__, :secret_forgotten}], else: []
+    defaults = [secret: nil, multicast_if: "127.0.0.1"] ++ label ++ mark
+    Keyword.merge(defaults, Keyword.drop(config, @need_secret))
   end
 
   defp complete(config, _secret) do
@@ -35,6 +35,19 @@ defmodule NativeGossip.Options.Child do
     config = List.delete(config, {:multicast_if, nil})
     Keyword.merge([authentication: :required, resolve: true] ++ network(config), config)
   end
+
+  # Whether a child without a secret was probably meant to reach other hosts.
+  defp forgotten?(config) do
+    release? = System.get_env("RELEASE_NAME") != nil or :code.get_mode() == :embedded
+    seeds? = Type.clean({:list, :seed, 1}, config[:seeds]) not in [nil, []]
+    required? = Type.clean({:one_of, [:required]}, config[:authentication]) == :required
+    interfaces = List.wrap(Type.clean({:list, :interface, 1}, config[:multicast_if]))
+    meant? = interfaces != [] and Enum.all?(interfaces, &loopback?/1)
+    (release? or seeds? or required?) and not meant?
+  end
+
+  defp loopback?(interface),
+    do: interface in ["lo", "lo0"] or match?({:ok, {127, _, _, _}}, Address.parse(interface))
 
   defp network(config) do
     group = Type.clean(:address, config[:multicast_addr])

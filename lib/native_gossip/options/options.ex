@@ -203,7 +203,7 @@ defmodule NativeGossip.Options do
   def validate!(config, topology) do
     unless Keyword.keyword?(config), do: refuse!(topology, "config", "a keyword list", @hidden)
 
-    with {key, option} <- Keys.near_miss(config, names()) do
+    with {key, option} <- Keys.near_miss(config, Keyword.keys(@schema)) do
       given =
         "#{inspect(key)}; did you mean #{inspect(option)}? Without it, the cluster is less protected"
 
@@ -227,10 +227,6 @@ defmodule NativeGossip.Options do
   def heartbeat_form(%__MODULE__{secret: []}), do: :plain
   def heartbeat_form(%__MODULE__{seal: false}), do: :signed
   def heartbeat_form(%__MODULE__{}), do: :sealed
-
-  @doc false
-  @spec names() :: [atom]
-  def names, do: Keyword.keys(@schema)
 
   @doc false
   @spec max_seeds() :: 256

@@ -3,7 +3,7 @@ defmodule NativeGossip.Options.Rules do
   # Which options don't fit together, and which are valid but probably a mistake.
 
   alias NativeGossip.Options
-  alias NativeGossip.Options.Address
+  alias NativeGossip.Options.{Address, Child, Keys}
 
   # In bytes. Anyone who records a heartbeat can test guesses offline, and there is no key stretching: a secret needs
   # the 128 bits of 16 random bytes.
@@ -67,7 +67,8 @@ defmodule NativeGossip.Options.Rules do
   def warnings(options, config, os \\ :os.type()) do
     checks = secret_warnings(options, config) ++ network_warnings(options) ++ bound(options, os)
     warnings = for {warning, true} <- checks, do: warning
-    Enum.map(Options.Keys.warnings(config, Options.names()) ++ warnings, &{:option_warning, &1})
+    of_keys = Keys.warnings(Keyword.delete(config, Child), Map.keys(Map.from_struct(options)))
+    Enum.map(of_keys ++ warnings, &{:option_warning, &1})
   end
 
   defp local?(options),
@@ -75,7 +76,10 @@ defmodule NativeGossip.Options.Rules do
 
   defp secret_warnings(%{secret: secrets} = options, config) do
     # System.get_env/1 returns nil if the variable isn't set.
-    unset = if local?(options), do: :local_only, else: :secret_nil
+    unset =
+      if local?(options),
+        do: %{warning: :local_only, expected: config[Child] == nil},
+        else: %{warning: :secret_nil}
 
     # Random bytes may contain anything.
     texts = Enum.filter(secrets, &String.valid?/1)
@@ -85,7 +89,7 @@ defmodule NativeGossip.Options.Rules do
     padded? = Enum.any?(texts, &(String.trim(&1) != &1))
 
     [
-      {%{warning: unset}, Keyword.fetch(config, :secret) == {:ok, nil}},
+      {unset, Keyword.fetch(config, :secret) == {:ok, nil}},
       {%{warning: :secret_several_lines}, several_lines?},
       {%{warning: :secret_padded}, padded? and not several_lines?},
       {%{warning: :secret_documented}, documented?},

@@ -68,7 +68,7 @@ defmodule NativeGossip.Topology.Event do
     packets_refused: [:alone],
     cluster_awaited: [:heard, :on_timeout],
     node_unnamed: [:expected],
-    option_warning: [:address, :group, :other, :option, :suggestion]
+    option_warning: [:address, :expected, :group, :other, :option, :suggestion]
   ]
 
   # All other fields are metadata.

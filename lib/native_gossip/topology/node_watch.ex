@@ -31,7 +31,7 @@ defmodule NativeGossip.Topology.NodeWatch do
     cond do
       not Node.alive?() -> [{:node_unnamed, %{node: node(), expected: not options.warn_unnamed}}]
       options.authentication == :required -> []
-      {:option_warning, %{warning: :local_only}} in entry.warnings -> []
+      Enum.any?(entry.warnings, &match?({_, %{warning: :local_only}}, &1)) -> []
       "#{Node.get_cookie()}" =~ ~r/\A[A-Z]{20}\z/ -> [{:cookie_weak, %{}}]
       true -> []
     end
