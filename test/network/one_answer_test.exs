@@ -115,7 +115,8 @@ defmodule NativeGossip.Network.OneSlowAnswerTest do
     Enum.each(beams, &Lan.join(&1, []))
     Mesh.await(beams)
     Filter.block_tcp(first, second)
-    logged? = fn -> Enum.any?(Lan.lines(third), &(&1 =~ "[kept_apart]")) end
+    pair = "because #{inspect(one.name)} and #{inspect(other.name)} can't reach each other"
+    logged? = fn -> Enum.any?(Lan.lines(third), &(&1 =~ pair)) end
     Await.until("it is logged", logged?, & &1, within: 120_000)
 
     codes =
@@ -130,7 +131,29 @@ defmodule NativeGossip.Network.OneSlowAnswerTest do
     Mesh.await(beams)
 
     Await.until("all are clean", fn -> Enum.flat_map(beams, codes) end, &(&1 == []),
-      within: 15_000
+      within: 30_000
     )
+  end
+end
+
+defmodule NativeGossip.Network.OnePairTest do
+  use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
+
+  alias NativeGossip.Dev.Await
+  alias NativeGossip.Test.Lan
+  alias NativeGossip.Test.Network.Filter
+
+  test "if two nodes don't even hear each other, every status names that pair, once", context do
+    [first, second | _] = hosts = Enum.map(1..4, &Lan.host(context.network, &1))
+    Filter.block_tcp(first, second)
+    Filter.drop_udp_of(first, second, 45_892)
+    Filter.drop_udp_of(second, first, 45_892)
+    beams = for host <- hosts, do: host |> Lan.beam() |> Lan.child(heartbeat_interval: 500)
+
+    for beam <- beams do
+      findings = fn -> Enum.map(Lan.status(beam).findings, &{&1.code, &1.nodes}) end
+      named? = &(&1 == [kept_apart: ["n1@10.77.0.1", "n2@10.77.0.2"]])
+      Await.until("#{beam.name} names the pair", findings, named?, within: 120_000)
+    end
   end
 end

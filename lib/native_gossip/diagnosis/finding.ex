@@ -80,7 +80,7 @@ defmodule NativeGossip.Finding do
 
   @doc false
   @spec sort([finding]) :: [finding] when finding: map
-  def sort(findings), do: Enum.sort_by(findings, &@order[&1.code])
+  def sort(findings), do: findings |> Enum.uniq() |> Enum.sort_by(&@order[&1.code])
 
   @doc false
   @spec fill(String.t(), map) :: String.t()
@@ -93,6 +93,8 @@ defmodule NativeGossip.Finding do
   end
 
   defp format(key, node) when key in ["node", "asker"], do: Words.node_name(node)
+  defp format("pair", nil), do: "two nodes"
+  defp format("pair", nodes), do: Enum.map_join(nodes, " and ", &Words.node_name/1)
   defp format("others", nodes), do: Words.list(nodes, &Words.node_name/1)
   defp format("family", family), do: if(family == :inet, do: "IPv4", else: "IPv6")
   defp format(key, reason) when key in ["reason", "said"], do: reason(reason)

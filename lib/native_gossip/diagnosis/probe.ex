@@ -16,7 +16,7 @@ defmodule NativeGossip.Probe do
   """
 
   alias NativeGossip.Finding
-  alias NativeGossip.Diagnosis.{Causes, Evidence, Steps}
+  alias NativeGossip.Diagnosis.{Causes, Evidence, Steps, Witness}
   alias NativeGossip.Options.Address
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Deadline, Distribution}
@@ -25,7 +25,7 @@ defmodule NativeGossip.Probe do
     @moduledoc false
     defstruct ~w(at ours domain name host address heard_from epmd_port epmd_module port)a ++
                 ~w(answered_as published? obstacle reason resolver took_ms status said)a ++
-                ~w(family proto_dist fixed_port? heard_on routed_on)a ++
+                ~w(family proto_dist fixed_port? heard_on routed_on pair)a ++
                 [timeout_ms: 7_000, registered: [], addresses: [], tried: []]
   end
 
@@ -43,6 +43,7 @@ defmodule NativeGossip.Probe do
       * `epmd_port`, `epmd_module`, `registered`: what was asked for the port, and up to 8 names that epmd knows
       * `port`, `answered_as`, `published?`: the node's port, the name it gave, and whether it is visible
       * `family`, `proto_dist`, `routed_on`: how it was dialled, and the interface that the route takes
+      * `pair`: the two nodes that can't reach each other, if `global` cuts this connection because of them
       * `reason`, `said`, `status`: the error behind the cause, Erlang's own reason, and a refusal in the handshake
     """
     @enforce_keys [:node, :cause, :facts]
@@ -98,6 +99,9 @@ defmodule NativeGossip.Probe do
 
   @doc "Explains a result."
   @spec finding(Result.t()) :: Finding.t()
+  def finding(%Result{cause: :kept_apart, facts: %{pair: [_, _] = pair}}),
+    do: Finding.new(:kept_apart, pair: pair, others: pair)
+
   def finding(%Result{node: node, cause: cause, facts: facts}) do
     ports = %{epmd: {facts.address, facts.epmd_port}, endpoint: {facts.address, facts.port}}
     facts = facts |> Map.from_struct() |> Map.merge(ports) |> Map.put(:node, node)
@@ -119,6 +123,7 @@ defmodule NativeGossip.Probe do
          {:ok, facts} <- check_names(node, here, options, facts) do
       {obstacle, facts} = Steps.walk(node, here, facts)
       {proven, said} = testimony(node, options)
+      facts = %{facts | pair: if(proven == :kept_apart, do: Witness.pair_apart(node, 60_000))}
 
       # What Erlang said may be outdated, but only a known carrier takes the path that was walked.
       if obstacle == :ok or proven == :connect_crashed or

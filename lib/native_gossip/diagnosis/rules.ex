@@ -5,7 +5,7 @@ defmodule NativeGossip.Diagnosis.Rules do
   # facts of other nodes.
 
   alias NativeGossip.{Finding, Probe, Status}
-  alias NativeGossip.Diagnosis.{Causes, Evidence, Table}
+  alias NativeGossip.Diagnosis.{Causes, Evidence, Table, Witness}
   alias NativeGossip.Options.Address
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Distribution, Event}
@@ -15,6 +15,9 @@ defmodule NativeGossip.Diagnosis.Rules do
   @shortest_silence_ms 30_000
   @lossy_percent 5
   @lossy_packets 3
+
+  # While one pair can't connect, `global` cuts more often than this.
+  @between_cuts_ms 15_000
 
   # How the heartbeats of a cluster with another secret are refused.
   @foreign [:undecryptable, :unsealed, :signature, :malformed]
@@ -118,7 +121,10 @@ defmodule NativeGossip.Diagnosis.Rules do
   @doc "The finding of a probe, unless it is over or only follows from another one."
   @spec of_probe(Probe.Result.t(), failing :: map) :: [Finding.t()]
   def of_probe(result, failing) do
-    over? = result.cause == :kept_apart and result.node in Node.list(:connected)
+    over? =
+      result.cause == :kept_apart and result.node in Node.list(:connected) and
+        Witness.pair_apart(result.node, @between_cuts_ms) == nil
+
     if over? or effect?(result, failing), do: [], else: [Probe.finding(result)]
   end
 

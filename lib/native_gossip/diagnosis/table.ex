@@ -139,9 +139,8 @@ defmodule NativeGossip.Diagnosis.Table do
     {:not_allowed, :warning, "it refuses this node",
      "Pass this node to :net_kernel.allow/1 there. If it has no such list, this node's OTP is too old for it"},
     {:cookie, :warning, "the nodes have different cookies", "Give both nodes the same cookie"},
-    {:kept_apart, :warning,
-     "`global` closed the connection because two nodes can't reach each other",
-     "Search all logs for \"overlapping partitions\", and repair the link between the nodes named there"},
+    {:kept_apart, :warning, "`global` cuts connections because {pair} can't reach each other",
+     "Read the status of those two. If it names no obstacle, test the path with a doctor on both hosts (options answer and to)"},
     {:disconnected, :warning,
      "this node keeps closing the connection, and `global` logged no reason",
      "Look for calls to Node.disconnect/1, for example in another libcluster strategy. " <>

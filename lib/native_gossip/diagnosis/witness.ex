@@ -23,6 +23,9 @@ defmodule NativeGossip.Diagnosis.Witness do
     {"overlapping partitions", :global, true}
   ]
 
+  # How long `global` keeps the report of a lost connection.
+  @report_kept_ms 3_600_000
+
   @spec start_link(term) :: GenServer.on_start()
   def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
 
@@ -31,6 +34,24 @@ defmodule NativeGossip.Diagnosis.Witness do
   def observe(node) do
     caller = self()
     spawn(fn -> Node.alive?() && find_setup(node, Process.monitor(caller), @pauses) end)
+  end
+
+  @doc """
+  The two nodes whose lost connection made `global` cut ours to this node, if that is recent. Its log line only names the
+  node that it cuts. The table isn't documented: it has each report that one node lost another, with a timer.
+  """
+  @spec pair_apart(node, max_age_ms :: integer) :: [node] | nil
+  def pair_apart(node, max_age_ms) do
+    reports =
+      for {{reporter, lost}, {_, _, timer}} <- :ets.tab2list(:global_lost_connections),
+          lost in [node, node()],
+          age = @report_kept_ms - (Process.read_timer(timer) || 0),
+          age <= max_age_ms,
+          do: {age, Enum.sort([reporter, lost])}
+
+    if reports != [], do: elem(Enum.min(reports), 1)
+  rescue
+    ArgumentError -> nil
   end
 
   @doc false

@@ -43,8 +43,8 @@ defmodule NativeGossip.Doctor.Report do
     foreign? =
       &(not alone? and &1.facts[:cause] != nil and &1.level != elem(Table.row(&1.code), 1))
 
-    found = found |> Enum.uniq() |> Finding.sort()
-    {notes, findings} = Enum.split_with(found, &(Rules.advice?(&1) or foreign?.(&1)))
+    {notes, findings} =
+      Enum.split_with(Finding.sort(found), &(Rules.advice?(&1) or foreign?.(&1)))
 
     %__MODULE__{facts: facts, findings: Enum.map(findings, &Doctor.Finding.from/1), notes: notes}
   end
