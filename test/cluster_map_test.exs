@@ -69,6 +69,58 @@ defmodule NativeGossip.ClusterMapTest do
     assert "#{map}" =~ "- on #{@a}, #{@b}: [cookie] seen. Fix"
   end
 
+  defp reports(code, nodes),
+    do: [findings: for(node <- nodes, do: record(code: code, nodes: [node], seen: "to #{node}"))]
+
+  test "a problem on all links of one node is one finding at that node, from either side" do
+    names = for n <- 101..124, do: "n#{n}@h"
+
+    [slow | quick] =
+      for name <- names,
+          do: &answer(name, [@c | names -- [name]], [connected: names -- [name]] ++ &1)
+
+    others = [
+      slow.(reports("not_connected", [@c])) | Enum.map(quick, & &1.(reports("cookie", [@c])))
+    ]
+
+    culprit = [answer(@c, names, [connected: []] ++ reports("cookie", names))]
+
+    for map <- [map(others), map(culprit)] do
+      assert [%{code: :cookie, faulty: [@c]}] = map.findings
+
+      assert [[_, @c]] =
+               Regex.scan(~r/<title>([^<]+)<.title><circle[^>]+#d1242f/, ClusterMap.html(map))
+    end
+
+    assert "#{map(others)}" =~ "- on 23 nodes: [cookie] to #{@c}."
+    assert "#{map(culprit)}" =~ "[cookie] to n101@h, and the same with 23 more nodes."
+  end
+
+  test "a problem that both ends of one link report is one finding, and blames neither" do
+    replies = [answer(@a, [@b], reports("clock", [@b])), answer(@b, [@a], reports("clock", [@a]))]
+    assert [%{code: :clock, faulty: [], seen_by: [@a, @b]}] = map(replies).findings
+  end
+
+  test "a one-way link and a frozen node are reported once, and their links aren't green" do
+    deaf = answer(@b, [peer(@a, heard_ms: 31_000)], reports("fell_silent", [@a]))
+    assert found([answer(@a, [@b]), deaf]) == [one_way: [@b, @a]]
+
+    frozen = [deaf, reply(@a, :no_answer)]
+    assert found(frozen) == [no_answer: [@a]]
+    assert ClusterMap.html(map(frozen)) =~ ">no answer</text>"
+  end
+
+  test "a node that went away without a goodbye is shown for ten minutes, without a warning" do
+    gone = &map([answer(@a, [peer(@b, state: "down", lost_ms: &1)], connected: [])])
+    assert [%{code: :gone, level: :info}] = gone.(12_000).findings
+
+    for view <- [&ClusterMap.text/1, &ClusterMap.html/1] do
+      assert view.(gone.(12_000)) =~ ~r/#{@b} .*gone for 12 s/
+      refute view.(gone.(12_000)) =~ "Nothing wrong"
+      for other <- [nil, 601_000], do: refute(view.(gone.(other)) =~ "gone for")
+    end
+  end
+
   test "answers of older and newer versions are read as far as they are understood" do
     lossy = peer(@b, received: 7, missing: 3)
     older = answer(@a, [lossy], connected: [], faults: ["no socket"], refused: ["3 twin"])
@@ -83,12 +135,12 @@ defmodule NativeGossip.ClusterMapTest do
     assert {byte_size(seen), a.connected, a.hears[@b].loss} == {600, [], nil}
   end
 
-  test "IEx prints a matrix, and HTML and JSON say the same" do
+  test "IEx prints a table in words, and HTML and JSON say the same" do
     example = """
-                  1               2               3
-    1 a@10.0.0.5  .               = 0.4s eth0 0%  = 0.4s eth0 0%
-    2 b@10.0.0.6  = !             .               = 0.4s eth0 0%
-    3 c@10.0.0.7  = 0.4s eth0 0%  = 0.4s eth0 0%  .
+    node        connected to  hears               on    worst loss
+    a@10.0.0.5  all           all                 eth0  0 %
+    b@10.0.0.6  all           all but a@10.0.0.5  eth0  0 %
+    c@10.0.0.7  all           all                 eth0  0 %
     """
 
     map = map(three([[@b, @c], [@c], [@a, @b]]))
@@ -97,10 +149,10 @@ defmodule NativeGossip.ClusterMapTest do
     assert ClusterMap.json(map) =~ ~r/"complete":true.*"code":"one_way".*"hears":\[{/
   end
 
-  test "a large map draws the nodes with findings, in two characters for each pair" do
-    text = ClusterMap.text(map(cluster(200, &({&1, &2} != {200, 2}))))
-    assert text =~ "200 nodes, 200 answered, 64 drawn"
-    assert text =~ ~r/^64 n300@h  0 !x(0 ){61}\.$/m
+  test "a large map shows the nodes with findings" do
+    text = ClusterMap.text(map(cluster(210, &({&1, &2} != {210, 2}))))
+    assert text =~ "210 nodes, 210 answered, 200 drawn"
+    assert text =~ ~r/^n310@h +all but n102@h +all but n102@h /m
   end
 
   test "text from other nodes can't control a terminal or a browser" do

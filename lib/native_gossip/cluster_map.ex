@@ -3,7 +3,7 @@ defmodule NativeGossip.ClusterMap do
   The cluster at a glance, as returned by `NativeGossip.map/2`. IEx and `IO.puts/1` print it as text,
   [as in the manual](operations.md#see-the-whole-cluster).
 
-  Up to 512 nodes are asked. The text draws up to 64 and the HTML up to 200, starting with those that have findings.
+  Up to 512 nodes are asked. Text and HTML show up to 200, starting with those that have findings.
 
   | field | meaning |
   |---|---|
@@ -20,6 +20,9 @@ defmodule NativeGossip.ClusterMap do
   @enforce_keys [:topology, :node, :at, :timeout_ms, :nodes]
   defstruct @enforce_keys ++ [findings: []]
 
+  # For this long, a node that went away without a goodbye stays in the picture.
+  @lost_ms 600_000
+
   @type option :: {:timeout, milliseconds :: pos_integer}
 
   @typedoc "`:answered`, or the code of the `NativeGossip.Finding` that says why the node's peers are unknown."
@@ -28,13 +31,15 @@ defmodule NativeGossip.ClusterMap do
 
   @typedoc """
   `hears` maps names to fields of `NativeGossip.Peer`, as strings and numbers. It has up to 1,024 peers, and `omitted`
-  counts the rest. `hears` and `connected` are nil if they are unknown.
+  counts the rest. `hears` and `connected` are nil if they are unknown. `lost_ms` is the time since a node went away
+  without a goodbye, for ten minutes.
   """
   @type node_map :: %{
           name: String.t(),
           status: status,
           version: String.t() | nil,
           reason: String.t() | nil,
+          lost_ms: non_neg_integer | nil,
           hears: %{String.t() => map} | nil,
           connected: [String.t()] | nil,
           draining: boolean,
@@ -45,8 +50,8 @@ defmodule NativeGossip.ClusterMap do
         }
 
   @typedoc """
-  The fields of `NativeGossip.Finding` except `facts`, plus `sentence` and `seen_by`, the nodes that report it.
-  `kind` and `note` are deprecated in favour of `code` and `level`.
+  The fields of `NativeGossip.Finding` except `facts`, plus `sentence`, `seen_by` (the nodes that report it), and
+  `faulty` (those that have the problem, if that is known). `kind` and `note` are deprecated in favour of `code` and `level`.
   """
   @type finding :: map
 
@@ -80,15 +85,20 @@ defmodule NativeGossip.ClusterMap do
     others = others(answers, survey.unasked)
     names = MapSet.new(Map.keys(answers) ++ Map.keys(others))
     asked = Enum.map(survey.replies, &node_map(&1, answers[&1.name], names))
-    nodes = asked ++ for({name, status} <- others, do: blank(name, status))
-    nodes = Enum.sort_by(nodes, &{&1.status != :answered, &1.status == :gone, &1.name})
+
+    nodes =
+      Enum.sort_by(
+        asked ++ Map.values(others),
+        &{&1.status != :answered, &1.status == :gone, &1.name}
+      )
+
     fields = Map.take(survey, [:topology, :node, :timeout_ms])
     map = struct!(__MODULE__, Map.merge(fields, %{at: at, nodes: nodes}))
     omitted? = &(&1.code in omitted and Rules.advice?(&1))
     %{map | findings: Enum.reject(Findings.of(map, answers), omitted?)}
   end
 
-  # The nodes that weren't asked, with their status.
+  # The nodes that weren't asked, by name.
   defp others(answers, unasked) do
     links = for {_, answer} <- answers, link <- answer.hears, do: {link, answer.interval_ms}
 
@@ -96,11 +106,14 @@ defmodule NativeGossip.ClusterMap do
 
     connected = Enum.flat_map(answers, fn {_, answer} -> answer.connected end)
 
-    links
-    |> Map.new(fn {link, _} -> {link.name, :gone} end)
-    |> Map.merge(Map.new(heard ++ connected ++ unasked, &{&1, :not_asked}))
+    for({link, _} <- links, do: link)
+    |> Enum.group_by(& &1.name, & &1.lost_ms)
+    |> Map.new(fn {name, lost} -> {name, %{blank(name, :gone) | lost_ms: lost_ms(lost)}} end)
+    |> Map.merge(Map.new(heard ++ connected ++ unasked, &{&1, blank(&1, :not_asked)}))
     |> Map.drop(Map.keys(answers))
   end
+
+  defp lost_ms(times), do: Enum.find(Enum.sort(times), &(is_integer(&1) and &1 <= @lost_ms))
 
   defp node_map(%{outcome: :answered, name: name}, answer, names) do
     # Other hidden nodes are consoles and tools.
@@ -126,7 +139,7 @@ defmodule NativeGossip.ClusterMap do
   end
 
   defp blank(name, status) do
-    unknown = Map.new([:version, :reason, :hears, :connected, :interval_ms], &{&1, nil})
+    unknown = Map.new([:version, :reason, :lost_ms, :hears, :connected, :interval_ms], &{&1, nil})
     empty = %{name: name, status: status, draining: false, faults: [], refused: [], omitted: 0}
     Map.merge(unknown, empty)
   end

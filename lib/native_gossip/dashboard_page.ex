@@ -1,8 +1,11 @@
 defmodule NativeGossip.DashboardPage do
   @moduledoc """
   A page for Phoenix LiveDashboard with the open findings, a picture of the cluster, and the peers of the selected node.
+  Add it to the `live_dashboard` that your router already has:
 
-      live_dashboard "/dashboard", additional_pages: [cluster: NativeGossip.DashboardPage]
+      live_dashboard "/dashboard",
+        metrics: MyAppWeb.Telemetry,
+        additional_pages: [cluster: NativeGossip.DashboardPage]
 
   Each refresh asks all nodes, like `NativeGossip.map/2`, and waits up to a second for them.
   """

@@ -91,14 +91,14 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
 
     assert [%{kind: :stock_or_none}] = map.findings
     text = ClusterMap.text(map)
-    assert text =~ ~r/^1 one@127.0.0.1    \. +=( \d\.\ds lo <?\d+%) +=( -)$/m
+    assert text =~ ~r/^one@127.0.0.1 +all +all but plain@127.0.0.1 +lo +\d+ %$/m
     assert text =~ "Nothing wrong found."
 
     # Whoever asked from outside is no part of it.
     html = Path.join(folder, "map.html")
     assert {printed, 0} = mix(context, ["--node", "one@127.0.0.1", "--html", html])
     assert printed =~ "lan: 3 nodes, 2 answered. Asked by one@127.0.0.1"
-    assert printed =~ ~r/^3 plain@127.0.0.1  = \? +=( \?) +\.$/m
+    assert printed =~ ~r/^plain@127.0.0.1 +all +unknown$/m
     assert File.read!(html) =~ "<td>plain@127.0.0.1</td><td>stock_or_none</td>"
 
     assert {json, 0} = mix(context, ["--node", "two@127.0.0.1", "--topology", "lan", "--json"])

@@ -76,6 +76,19 @@ defmodule NativeGossip.ChildTest do
     assert page(beam, :nonode@nohost) =~ "[not_alive]"
   end
 
+  test "a node that is killed stays on the page, one that stops doesn't", %{host: host} do
+    [a, b, c] = beams = for name <- ~w(a b c), do: start(Lan.beam(host, [name: name] ++ @secret))
+    Mesh.await(beams)
+    Await.until("both are heard", fn -> Lan.status(a).peers.connected end, &(&1 == 2))
+    Beam.call(c, NativeGossip, :drain, [:lan])
+    Await.until("it leaves", fn -> Lan.status(a).peers.leaving end, &(&1 == 1))
+    Enum.each([c, b], &Beam.kill/1)
+
+    page = Await.until("it is shown", fn -> page(a, a.name) end, &(&1 =~ "#{b.name} gone for"))
+    assert page =~ "No warnings, but 1 node went away"
+    assert %{findings: 0} = Beam.call(a, Inside, :gauges, [])
+  end
+
   test "the page has findings, picture and peers of the selected node", %{host: host} do
     [a, b] = for name <- ~w(a b), do: start(Lan.beam(host, [name: name] ++ @secret))
     Mesh.await([a, b])

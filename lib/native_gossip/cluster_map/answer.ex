@@ -20,6 +20,7 @@ defmodule NativeGossip.ClusterMap.Answer do
     address: :string,
     interface: :string,
     heard_ms: :integer,
+    lost_ms: :integer,
     heartbeat_form: :string,
     loss: :number,
     received: :integer,

@@ -1,8 +1,9 @@
 defmodule NativeGossip.ClusterMap.Findings do
   @moduledoc false
-  # Compares what the nodes of a map hear, and merges the findings that they report themselves.
+  # Compares what the nodes of a map hear, and adds the findings that they report themselves.
 
   alias NativeGossip.{ClusterMap, Finding}
+  alias NativeGossip.ClusterMap.Reports
   alias NativeGossip.Diagnosis.{Rules, Table}
   alias NativeGossip.Output.Words
 
@@ -67,17 +68,36 @@ defmodule NativeGossip.ClusterMap.Findings do
     present = Enum.reject(map.nodes, &(&1.status == :gone))
     pairs = Enum.concat(matrix(map, answered, present))
 
-    reported =
-      for node <- answered,
-          finding <- answers[node.name].findings || of_older_version(node),
-          # With other nodes in the map, the comparison says more.
-          finding.code != :alone or present == [node],
-          do: {Map.take(finding, [:code, :level, :nodes, :seen, :fix]), node.name}
+    hearing = Map.new(pairs, &{{&1.from, &1.to}, &1.hearing})
+    frozen = for %{status: :no_answer, name: name} <- present, do: name
 
-    merged = Enum.group_by(reported, &elem(&1, 0), &elem(&1, 1))
-    compared = for finding <- deafness(pairs) ++ unanswered(map), do: {finding, []}
-    (Enum.sort(merged) ++ compared) |> Enum.map(&entry/1) |> Finding.sort()
+    # With other nodes in the map, the comparison says more about these two.
+    compared? = fn
+      %{code: :alone}, node -> present != [node]
+      %{code: :fell_silent, nodes: [b]}, node -> b in frozen or hearing[{node.name, b}] == :deaf
+      _other, _node -> false
+    end
+
+    reported =
+      Reports.merge(
+        for node <- answered,
+            finding <- answers[node.name].findings || of_older_version(node),
+            not compared?.(finding, node),
+            do: {node.name, Map.take(finding, [:code, :level, :nodes, :seen, :fix])}
+      )
+
+    compared = Enum.reject(deafness(pairs, hearing), &explained?(&1, reported)) ++ unanswered(map)
+    (reported ++ Enum.map(compared, &place/1)) |> Enum.map(&entry/1) |> Finding.sort()
   end
+
+  defp explained?(%{code: :apart, nodes: pair}, reported),
+    do: Enum.any?(reported, &(&1.code == :kept_apart and &1.faulty == pair))
+
+  defp explained?(%{nodes: nodes}, reported),
+    do: Enum.any?(reported, &(&1.code in Table.codes(:host) and nodes -- &1.faulty == []))
+
+  defp place(%{nodes: nodes} = finding),
+    do: Map.merge(finding, %{seen_by: [], faulty: if(match?([_], nodes), do: nodes, else: [])})
 
   # Such a node only sends its peers, and sentences about its faults and refusals.
   defp of_older_version(node) do
@@ -95,8 +115,7 @@ defmodule NativeGossip.ClusterMap.Findings do
   end
 
   # One finding per node rather than per pair: a cluster that is split in half has thousands of deaf pairs.
-  defp deafness(pairs) do
-    hearing = Map.new(pairs, &{{&1.from, &1.to}, &1.hearing})
+  defp deafness(pairs, hearing) do
     deaf = cut_off(pairs, & &1.from)
     mute = cut_off(pairs, & &1.to)
 
@@ -132,7 +151,15 @@ defmodule NativeGossip.ClusterMap.Findings do
     |> Enum.flat_map(fn {status, nodes} -> of_status(status, nodes, map) end)
   end
 
-  defp of_status(:gone, nodes, _map), do: [Finding.new(:gone, others: Enum.map(nodes, & &1.name))]
+  defp of_status(:gone, nodes, _map) do
+    for {ms, names} <- Enum.group_by(nodes, & &1.lost_ms, & &1.name),
+        do:
+          Finding.new(:gone,
+            others: names,
+            since: ms && ", for #{Words.span(ms)} and without a goodbye",
+            lost_ms: ms
+          )
+  end
 
   defp of_status(:not_asked, nodes, map),
     do: [Finding.new(:not_asked, asker: map.node, others: Enum.map(nodes, & &1.name))]
@@ -142,9 +169,10 @@ defmodule NativeGossip.ClusterMap.Findings do
         do: Finding.new(status, node: node.name, reason: node.reason, timeout_ms: map.timeout_ms)
   end
 
-  defp entry({finding, seen_by}) do
+  defp entry(%{seen_by: seen_by} = finding) do
     Map.merge(Map.take(finding, [:code, :level, :seen, :fix]), %{
       seen_by: Enum.uniq(seen_by),
+      faulty: if(finding.level == :warning, do: Enum.uniq(finding.faulty), else: []),
       nodes: Enum.uniq(seen_by ++ finding.nodes),
       sentence: Words.printable(Finding.sentence(finding))
     })

@@ -5,11 +5,8 @@ defmodule NativeGossip.ClusterMap.Html do
   import NativeGossip.Output.Html
 
   alias NativeGossip.ClusterMap
-  alias NativeGossip.ClusterMap.{Picture, Text}
+  alias NativeGossip.ClusterMap.{Outline, Picture}
   alias NativeGossip.Output.Words
-
-  # Nodes in the picture. The tables of their peers have 40,000 rows, which browsers still open.
-  @drawn 200
 
   @head """
   <!DOCTYPE html>
@@ -23,34 +20,58 @@ defmodule NativeGossip.ClusterMap.Html do
   th, td { padding: .2rem 1.5rem .2rem 0; text-align: left; }
   .alert { padding: .5rem 1rem; margin: .5rem 0; background: #eef1f4; }
   .alert-danger { background: #ffe0e0; }
+  .row { display: flex; flex-wrap: wrap; } .col-lg-5, .col-lg-7 { flex: 1 1 20rem; } .col-sm-6 { width: 16rem; }
+  .text-break { overflow-wrap: anywhere; } .table-responsive { overflow-x: auto; } .text-nowrap { white-space: nowrap; }
   </style>
   """
 
   @spec html(ClusterMap.t()) :: String.t()
   def html(map) do
     nodes = table(~w(node status version), for(n <- map.nodes, do: [n.name, n.status, n.version]))
-    drawn = Text.choose(map, @drawn)
-
-    IO.iodata_to_binary([@head, render([body(map, drawn), tag(:h5, "Nodes"), nodes]), "</html>\n"])
+    content = [body(map, Outline.nodes(map)), tag(:h5, "Nodes"), nodes]
+    IO.iodata_to_binary([@head, render(content), "</html>\n"])
   end
 
   @doc "The findings, the picture, and the peers of these nodes."
-  @spec body(ClusterMap.t(), [ClusterMap.node_map()]) :: [term, ...]
+  @spec body(ClusterMap.t(), [ClusterMap.node_map()]) :: NativeGossip.Output.Html.t()
   def body(map, nodes) do
-    drawn = Text.choose(map, @drawn)
-    [{verdict, warnings} | notes] = Text.sections(map, &finding/1)
+    [{verdict, _warnings} | _notes] = sections = Outline.sections(map)
 
-    [
-      [tag(:h5, verdict), warnings, Enum.map(notes, &elem(&1, 1))],
-      tag(:div, [class: "card p-3 mb-4"], [Text.summary(map, drawn), Picture.svg(map, drawn)]),
+    tag(:div, [class: "text-break"], [
+      tag(:h5, verdict),
+      for({_heading, items} <- sections, do: Enum.map(items, &finding/1)),
+      tag(:div, [class: "card p-3 mb-4"], [tag(:p, Outline.summary(map)), picture(map)]),
       for(%{hears: %{}} = node <- nodes, do: [tag(:h5, "Peers of #{node.name}"), peers(node)])
-    ]
+    ])
   end
 
-  defp finding(finding) do
+  defp finding(%{} = finding) do
     class = if finding.level == :warning, do: "alert alert-danger", else: "alert alert-secondary"
-    seen = Text.line(%{finding | sentence: "[#{finding.code}] #{finding.seen}"})
+    seen = "#{Outline.seen_by(finding)}[#{finding.code}] #{finding.seen}"
     tag(:div, [class: class], [tag(:div, seen), tag(:strong, finding.fix)])
+  end
+
+  defp finding(text), do: tag(:p, text)
+
+  # Nodes that need attention come first.
+  defp picture(map) do
+    nodes = Outline.nodes(map)
+    numbered = Enum.with_index(nodes, &{"#{&2 + 1}. #{&1.name}", Outline.condition(map, &1)})
+
+    trouble =
+      for {name, {kind, words}} <- numbered,
+          kind in [:faulty, :lost],
+          do: tag(:p, tag(:strong, "#{name} #{words}"))
+
+    rest =
+      for {name, {kind, _}} <- numbered,
+          kind not in [:faulty, :lost],
+          do: tag(:div, [class: "col-sm-6"], name)
+
+    tag(:div, [class: "row"], [
+      tag(:div, [class: "col-lg-5"], Picture.svg(map, nodes)),
+      tag(:div, [class: "col-lg-7"], [trouble, tag(:div, [class: "row"], rest)])
+    ])
   end
 
   defp peers(node) do
@@ -68,10 +89,6 @@ defmodule NativeGossip.ClusterMap.Html do
         ]
       end
 
-    tag(
-      :div,
-      [class: "card table-responsive mb-4"],
-      table(~w(name state heard from interface lost), rows)
-    )
+    tag(:div, [class: "card mb-4"], table(~w(name state heard from interface lost), rows))
   end
 end

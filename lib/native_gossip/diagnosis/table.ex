@@ -198,7 +198,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "Nothing to do if it runs the stock strategy"},
     {:no_topology, :info, "{node} doesn't run this topology ({reason})",
      "If it should, compare the topology names"},
-    {:gone, :info, "no longer heard or connected: {others}",
+    {:gone, :info, "no longer heard or connected: {others}{since}",
      "Nothing to do if they were stopped"},
     {:alone, :info, "no other node is heard",
      "Check that another node runs with a name and the same port and multicast_addr. " <>
@@ -271,7 +271,7 @@ defmodule NativeGossip.Diagnosis.Table do
   def markdown(group) do
     lines =
       for {code, level, seen, fix} <- rows(group),
-          do: "| `#{code}` | #{level} | #{String.replace(seen, ~r/{\w+}/, "…")} | #{fix} |\n"
+          do: "| `#{code}` | #{level} | #{String.replace(seen, ~r/({\w+})+/, "…")} | #{fix} |\n"
 
     "| code | level | what was seen | what to do |\n|---|---|---|---|\n#{lines}"
   end
@@ -280,6 +280,9 @@ defmodule NativeGossip.Diagnosis.Table do
   @spec advice(code :: atom, facts :: map) :: String.t() | nil
   def advice(:unknown_option, %{suggestion: option}) when option != nil,
     do: "Did you mean #{inspect(option)}?"
+
+  def advice(:gone, %{lost_ms: ms}) when ms != nil,
+    do: "Check whether it crashed, was killed, or lost its network"
 
   def advice(:twin, %{waiting: true}),
     do:

@@ -15,7 +15,8 @@ defmodule NativeGossip.Output.Html do
   @spec table(titles :: list, rows :: [list]) :: t
   def table(titles, rows) do
     rows = for row <- rows, do: tag(:tr, Enum.map(row, &tag(:td, &1)))
-    tag(:table, [class: "table"], [tag(:tr, Enum.map(titles, &tag(:th, &1))) | rows])
+    table = tag(:table, [class: "table"], [tag(:tr, Enum.map(titles, &tag(:th, &1))) | rows])
+    tag(:div, [class: "table-responsive text-nowrap"], table)
   end
 
   @spec render(content :: term) :: iodata

@@ -1,0 +1,86 @@
+defmodule NativeGossip.ClusterMap.Outline do
+  @moduledoc false
+  # What the text and the HTML of a map both say.
+
+  import NativeGossip.Output.Words
+
+  alias NativeGossip.ClusterMap
+
+  # The tables of this many nodes' peers have 40,000 rows, which browsers still open.
+  @drawn 200
+
+  # Findings shown for each code. The JSON has all.
+  @shown 10
+
+  @doc "The nodes to show, by name. If there are too many, the asking node and those with warnings take priority."
+  @spec nodes(ClusterMap.t()) :: [ClusterMap.node_map()]
+  def nodes(map) do
+    warned = for %{level: :warning} = finding <- map.findings, name <- finding.nodes, do: name
+    mentions = Enum.frequencies(warned)
+
+    map.nodes
+    |> Enum.filter(&(&1.status != :gone or &1.lost_ms))
+    |> Enum.sort_by(&{&1.name != map.node, &1.lost_ms == nil, -Map.get(mentions, &1.name, 0)})
+    |> Enum.take(@drawn)
+    |> Enum.sort_by(& &1.name)
+  end
+
+  @spec summary(ClusterMap.t()) :: String.t()
+  def summary(map) do
+    present = Enum.count(map.nodes, &(&1.status != :gone))
+    answered = Enum.count(map.nodes, &(&1.status == :answered))
+    drawn = if present > @drawn, do: ", #{@drawn} drawn"
+
+    printable(
+      "#{map.topology}: #{count(present, "node")}, #{answered} answered#{drawn}. " <>
+        "Asked by #{map.node}, #{DateTime.truncate(map.at, :second)}"
+    )
+  end
+
+  @doc "How a node is, and what to say next to its name."
+  @spec condition(ClusterMap.t(), ClusterMap.node_map()) ::
+          {:healthy | :faulty | :lost | :unknown, String.t()}
+  def condition(map, node) do
+    codes =
+      for finding <- map.findings, node.name in finding.faulty, uniq: true, do: "#{finding.code}"
+
+    cond do
+      codes != [] -> {:faulty, "has a finding: #{list(codes)}"}
+      node.lost_ms -> {:lost, "gone for #{span(node.lost_ms)}"}
+      node.status == :not_asked -> {:unknown, "not asked"}
+      true -> {:healthy, ""}
+    end
+  end
+
+  @doc "The findings under their headings, the verdict first."
+  @spec sections(ClusterMap.t()) :: [{String.t(), [ClusterMap.finding() | String.t()]}, ...]
+  def sections(map) do
+    {warnings, notes} = Enum.split_with(map.findings, &(&1.level == :warning))
+    lost = Enum.count(map.nodes, & &1.lost_ms)
+
+    verdict =
+      cond do
+        warnings != [] -> section("finding", warnings)
+        lost > 0 -> {"No warnings, but #{count(lost, "node")} went away without a goodbye.", []}
+        true -> {"Nothing wrong found.", []}
+      end
+
+    if notes == [], do: [verdict], else: [verdict, section("note", notes)]
+  end
+
+  defp section(noun, findings) do
+    items =
+      for alike <- Enum.chunk_by(findings, & &1.code) do
+        {shown, rest} = Enum.split(alike, @shown)
+        if rest == [], do: shown, else: shown ++ ["and #{length(rest)} more"]
+      end
+
+    {"#{count(length(findings), noun)}:", Enum.concat(items)}
+  end
+
+  @doc "Says which nodes report a finding, in front of its sentence."
+  @spec seen_by(ClusterMap.finding()) :: String.t()
+  def seen_by(%{seen_by: []}), do: ""
+  def seen_by(%{seen_by: nodes}) when length(nodes) <= 2, do: "on #{list(nodes)}: "
+  def seen_by(%{seen_by: nodes}), do: "on #{length(nodes)} nodes: "
+end
