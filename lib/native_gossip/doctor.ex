@@ -9,18 +9,19 @@ defmodule NativeGossip.Doctor do
 
   It sees the most in a node's remote shell, where it uses the running topology. Elsewhere, as in
   `mix native_gossip.doctor`, it joins the group itself. It then can't check the cookie, doesn't know the nodes' VM flags,
-  and doesn't hear heartbeats that are sent to seeds.
+  and doesn't hear heartbeats that are sent to seeds or by `broadcast_fallback`.
   """
 
   alias Cluster.Strategy.State
   alias NativeGossip.Options
   alias NativeGossip.Doctor.{Examination, Report}
-  alias NativeGossip.Options.Arguments
+  alias NativeGossip.Options.{Arguments, Child}
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.Directory
 
   @type option ::
           {:topology, atom}
+          | {:child, keyword}
           | {:config, keyword}
           | {:seconds, pos_integer | nil}
           | {:probe, boolean}
@@ -34,6 +35,7 @@ defmodule NativeGossip.Doctor do
   ## Options
 
     * `:topology`: a topology that is running or is in `config :libcluster`. Only needed if there are several.
+    * `:child`: the options of a child `NativeGossip` that doesn't run in this VM.
     * `:config`: options of `NativeGossip.Strategy` that override the topology's.
     * `:seconds`: how long to listen, up to 3,600. Defaults to one heartbeat interval, between 6 and 60 seconds.
     * `:probe`: whether to probe nodes. Defaults to `true`.
@@ -46,8 +48,11 @@ defmodule NativeGossip.Doctor do
   """
   @spec run([option]) :: Report.t()
   def run(options \\ []) do
-    {overrides, request} = options |> validate!() |> Map.pop!(:config)
-    {topology, config, running} = choose(request.topology, topologies())
+    {%{config: overrides, child: child}, request} =
+      Map.split(validate!(options), [:config, :child])
+
+    {topology, config, running} = choose(request.topology, topologies(child))
+    request = Map.put(request, :guessed?, topology == :no_topology and options[:config] == nil)
     merged = if Keyword.keyword?(config), do: Keyword.merge(config, overrides), else: config
     options = Options.validate!(merged, topology)
 
@@ -62,6 +67,7 @@ defmodule NativeGossip.Doctor do
   defp validate!(options) do
     schema = [
       topology: {nil, "the name of a topology", &is_atom/1},
+      child: {nil, "a keyword list", &(&1 == nil or Keyword.keyword?(&1))},
       config: {[], "a keyword list", &Keyword.keyword?/1},
       seconds: {nil, "an integer from 1 to 3600", &(&1 == nil or &1 in 1..3_600)},
       probe: {true, "true or false", &is_boolean/1},
@@ -79,7 +85,7 @@ defmodule NativeGossip.Doctor do
     do: (div(options.heartbeat_interval, 1_000) + 1) |> max(6) |> min(60)
 
   # Many applications pass their topologies to Cluster.Supervisor in code rather than in the config.
-  defp topologies do
+  defp topologies(nil) do
     running =
       for entry <- Directory.all(),
           {_, %{start: {_, _, [[%State{config: config}]]}}} <- [Directory.child(entry)],
@@ -91,6 +97,11 @@ defmodule NativeGossip.Doctor do
           do: {name, spec[:config] || [], nil}
 
     Enum.uniq_by(running ++ configured, &elem(&1, 0))
+  end
+
+  defp topologies(child) do
+    {topology, spec} = Child.topology(child)
+    [{topology, spec[:config], nil}]
   end
 
   defp choose(nil, []), do: {:no_topology, [], nil}

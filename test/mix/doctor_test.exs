@@ -47,6 +47,7 @@ defmodule Mix.Tasks.NativeGossip.DoctorTest do
     for {flags, message} <- [
           {"lan", ~r/unexpected argument: lan/},
           {"--secert hunter2", ~r/--secert is unknown or needs a value. See/},
+          {"--child secret:hunter2", ~r/\A--child isn't Elixir code that runs here \(\w+\). Put/},
           {"--port many", ~r/invalid value for --port: many/},
           {"--seconds 3601", ~r/from 1 to 3600, got: 3601/},
           {"", ~r/choose a topology. Running or configured: :one, :two/},

@@ -3,11 +3,12 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
   @moduledoc """
   Runs `NativeGossip.Doctor` on this host, next to any running nodes and without starting your application.
 
-      $ mix native_gossip.doctor
+      $ mix native_gossip.doctor --child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'
       $ mix native_gossip.doctor --topology lan --seconds 20
 
   | flag | meaning |
   |---|---|
+  | `--child OPTIONS` | the options of the child `NativeGossip`, as they stand in your code |
   | `--topology NAME` | a topology in `config :libcluster`; only needed if there are several |
   | `--port`, `--multicast-addr`, `--if-addr`, `--broadcast-only`, `--cluster` | override the topology's options |
   | `--multicast-if`, `--allow` | the same; may be repeated |
@@ -41,15 +42,16 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
 
   # surface_test.exs reads them.
   Module.register_attribute(__MODULE__, :switches, persist: true)
-  @switches [topology: :string, json: :boolean] ++ @options ++ @config
+  @switches [child: :string, topology: :string, json: :boolean] ++ @options ++ @config
 
   @impl true
   def run(arguments) do
     flags = Arguments.parse!(arguments, @switches)
     load_config()
     topology = flags[:topology] && String.to_atom(flags[:topology])
-    options = [topology: topology, config: config(flags), progress: &progress(&1, flags)]
-    report = Doctor.run(options ++ Keyword.take(flags, Keyword.keys(@options)))
+    options = [topology: topology, child: child(flags[:child]), progress: &progress(&1, flags)]
+    config = if config(flags) == [], do: [], else: [config: config(flags)]
+    report = Doctor.run(options ++ config ++ Keyword.take(flags, Keyword.keys(@options)))
 
     IO.puts(
       if flags[:json], do: Report.json(report), else: Report.text(report, IO.ANSI.enabled?())
@@ -70,6 +72,22 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
         "can't load this project's config: #{Exception.message(error)}. " <>
           "The doctor needs the same environment variables as a node"
       )
+  end
+
+  defp child(nil), do: nil
+
+  # The whole child may be pasted, too.
+  defp child(code) do
+    case Code.eval_string("[#{code}]") do
+      {[{NativeGossip, options}], _binding} -> options
+      {[options], _binding} when is_list(options) -> options
+      {options, _binding} -> options
+    end
+  rescue
+    # Its message may quote a secret.
+    error ->
+      raise ArgumentError,
+            "--child isn't Elixir code that runs here (#{inspect(error.__struct__)}). Put it in single quotes, and set the variables that it reads"
   end
 
   defp config(flags) do

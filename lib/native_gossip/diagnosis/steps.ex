@@ -24,49 +24,51 @@ defmodule NativeGossip.Diagnosis.Steps do
   @doc "Returns the first obstacle, or `:ok`, and the facts of the probe so far."
   @spec walk(node, here :: map, facts :: map) :: {atom, map}
   def walk(node, %{carrier: {family, _}} = here, facts) do
-    facts = %{facts | family: family, proto_dist: Distribution.proto_dist()}
-
     resolver = if Enum.any?(Directory.all(), & &1.options.resolve), do: here.epmd
-    facts = %{facts | resolver: resolver}
+    facts = %{facts | family: family, proto_dist: Distribution.proto_dist(), resolver: resolver}
 
-    case resolver == NativeGossip.Epmd && candidates(facts) do
-      [_ | _] = candidates ->
-        walk_each(node, here, facts, candidates)
+    case within(facts.timeout_ms, fn -> candidates(here[:heard], facts) end) do
+      {:ok, found} ->
+        walk_each(node, here, facts, found)
 
       _as_erlang_does ->
         with {:ok, facts} <- find_address(here, facts), do: walk_to(node, here, facts)
     end
   end
 
-  defp candidates(%{name: name, host: host, family: family} = facts) do
-    with {:ok, found, _entry} <-
-           within(facts.timeout_ms, fn -> Candidates.find(~c"#{name}", ~c"#{host}", family) end),
-         do:
-           for(
-             {address, port} when is_tuple(address) <- found,
-             do: {address, if(port != :epmd, do: port)}
-           )
-  end
+  # A doctor outside the cluster has heard the node by itself.
+  defp candidates({_sources, _port} = heard, facts),
+    do: Candidates.list(~c"#{facts.host}", facts.family, heard)
+
+  defp candidates(nil, %{resolver: NativeGossip.Epmd, name: name, host: host, family: family}),
+    do:
+      with(
+        {:ok, found, _entry} <- Candidates.find(~c"#{name}", ~c"#{host}", family),
+        do: {:ok, found}
+      )
+
+  defp candidates(nil, _facts), do: nil
 
   # One candidate that works is enough. Otherwise, the obstacle that counts is where the heartbeats come from.
   defp walk_each(node, here, facts, candidates) do
-    facts = %{facts | addresses: candidates |> Enum.map(&elem(&1, 0)) |> Enum.uniq()}
+    places = for {ip, port} when is_tuple(ip) <- candidates, do: {ip, if(port != :epmd, do: port)}
+    facts = %{facts | addresses: Enum.uniq(for {ip, _port} <- places, do: ip)}
     walk = fn {address, port} -> walk_to(node, here, %{facts | address: address, port: port}) end
 
-    walks =
-      Task.async_stream(candidates, walk, max_concurrency: length(candidates), timeout: :infinity)
-
-    [{cause, _} = last | _] =
-      results =
-      Enum.reduce_while(walks, [], fn {:ok, {cause, _} = result}, results ->
-        {if(cause == :ok, do: :halt, else: :cont), [result | results]}
+    results =
+      places
+      |> Task.async_stream(walk, max_concurrency: length(places), timeout: :infinity)
+      |> Enum.reduce_while([], fn {:ok, {cause, _facts} = result}, results ->
+        {if(cause == :ok, do: :halt, else: :cont), results ++ [result]}
       end)
 
-    results = Enum.reverse(results)
-    tried = for {cause, it} <- results, do: {{it.address, it.port || it.epmd_port}, cause}
-    at_source = Enum.find(results, hd(results), &(elem(&1, 1).address == facts.heard_from))
-    {cause, facts} = if cause == :ok, do: last, else: at_source
-    {cause, %{facts | tried: Enum.uniq(tried)}}
+    tried =
+      for {cause, it} <- results, uniq: true, do: {{it.address, it.port || it.epmd_port}, cause}
+
+    {cause, facts} =
+      Enum.min_by(results, fn {cause, it} -> {cause != :ok, it.address != facts.heard_from} end)
+
+    {cause, %{facts | tried: tried}}
   end
 
   defp walk_to(node, here, facts) do

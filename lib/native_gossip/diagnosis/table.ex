@@ -200,6 +200,10 @@ defmodule NativeGossip.Diagnosis.Table do
      "If it should, compare the topology names"},
     {:gone, :info, "no longer heard or connected: {others}{since}",
      "Nothing to do if they were stopped"},
+    {:config_unknown, :warning,
+     "the doctor doesn't know the nodes' config, and can't judge them without it",
+     "Run NativeGossip.Doctor.run() on a node. With Mix, pass the options of the child: " <>
+       ~S|--child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'. For config :libcluster, try MIX_ENV=prod|},
     {:alone, :info, "no other node is heard",
      "Check that another node runs with a name and the same port and multicast_addr. " <>
        "Then test the path with a doctor on both hosts (options answer and to)"}

@@ -31,7 +31,7 @@ defmodule NativeGossip.Doctor.Kind do
     fell_silent: {"connected nodes are heard", [:fell_silent]},
     hidden: {"nodes are visible", [:hidden]},
     to_unanswered: {"the other doctor answers", [:to_unanswered]},
-    alone: {"another node is heard", [:alone, :not_alive]}
+    alone: {"another node is heard", [:alone, :not_alive, :config_unknown]}
   ]
 
   @deprecated "See the codes of NativeGossip.Finding"

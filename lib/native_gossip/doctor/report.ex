@@ -46,7 +46,16 @@ defmodule NativeGossip.Doctor.Report do
     {notes, findings} =
       Enum.split_with(Finding.sort(found), &(Rules.advice?(&1) or foreign?.(&1)))
 
+    findings = if facts.guessed?, do: without_guesses(findings), else: findings
     %__MODULE__{facts: facts, findings: Enum.map(findings, &Doctor.Finding.from/1), notes: notes}
+  end
+
+  # Without the nodes' config, silence and unreadable packets prove nothing.
+  defp without_guesses(findings) do
+    case Enum.split_with(findings, &(&1.code in [:alone, :malformed, :unsigned, :cluster])) do
+      {[], sure} -> sure
+      {_guesses, sure} -> sure ++ [Finding.new(:config_unknown)]
+    end
   end
 
   # The doctor's probes are newer than the topology's, and a node that isn't heard any more has stopped.
@@ -169,10 +178,9 @@ defmodule NativeGossip.Doctor.Report do
 
   defp limits(facts) do
     limits = [
-      {facts.topology == :no_topology,
-       "no topology is configured, so the defaults apply. Try MIX_ENV=prod"},
+      {facts.topology == :no_topology, "no topology is configured, so the defaults of one apply"},
       {facts.status.node == nil,
-       "to check cookies and seeds, run NativeGossip.Doctor.run() on a node"}
+       "to check cookies, seeds and the broadcast fallback, run NativeGossip.Doctor.run() on a node"}
     ]
 
     for {true, line} <- limits, do: line

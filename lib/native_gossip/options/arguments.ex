@@ -20,7 +20,7 @@ defmodule NativeGossip.Options.Arguments do
 
       if not valid?.(value) do
         # A config may contain a secret.
-        given = if name == :config, do: "another term", else: inspect(value)
+        given = if name in [:config, :child], do: "another term", else: inspect(value)
         raise ArgumentError, "option :#{name} of #{caller}: expected #{expected}, got: #{given}"
       end
 

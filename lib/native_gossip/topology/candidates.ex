@@ -27,11 +27,8 @@ defmodule NativeGossip.Topology.Candidates do
     hear = fn -> hear(topologies, "#{name}@#{host}", family) end
 
     case hear.() || (Enum.any?(topologies, &changing?/1) && await(hear, name, host, family)) do
-      {entry, sources, ports} ->
-        with {:ok, all} <- list(host, family, sources, ports), do: {:ok, all, entry}
-
-      _none ->
-        :unheard
+      {entry, heard} -> with {:ok, all} <- list(host, family, heard), do: {:ok, all, entry}
+      _none -> :unheard
     end
   end
 
@@ -48,12 +45,14 @@ defmodule NativeGossip.Topology.Candidates do
   defp hear(topologies, node, family) do
     heard =
       for entry <- topologies,
-          {:ok, {addresses, port}} <- [Loop.ask(entry, &Native.dialable(&1, node))],
-          do:
-            {entry, Enum.filter(addresses, &(Address.family(&1) == family)), [port, :epmd] -- [0]}
+          {:ok, {_sources, _port} = heard} <- [Loop.ask(entry, &Native.dialable(&1, node))],
+          do: {entry, heard}
 
-    Enum.find(heard, &(elem(&1, 1) != [])) || List.first(heard)
+    Enum.find(heard, &(sources(elem(&1, 1), family) != [])) || List.first(heard)
   end
+
+  defp sources({addresses, _port}, family),
+    do: Enum.filter(addresses, &(Address.family(&1) == family))
 
   # Waits for a heartbeat, unless Erlang would find the node without one.
   defp await(hear, name, host, family) do
@@ -75,7 +74,11 @@ defmodule NativeGossip.Topology.Candidates do
     end
   end
 
-  defp list(host, family, sources, ports) do
+  @doc "The candidates of a node, given what `Native.dialable/2` says about it."
+  @spec list(host :: charlist, Address.family(), {[:inet.ip_address()], :inet.port_number()}) ::
+          {:ok, [t]} | {:error, term}
+  def list(host, family, {_addresses, port} = heard) do
+    {sources, ports} = {sources(heard, family), [port, :epmd] -- [0]}
     timeout = if sources == [], do: :infinity, else: @lookup_ms
 
     case Deadline.within(timeout, fn -> :inet.getaddr(host, family) end) do

@@ -1,0 +1,45 @@
+defmodule Mix.Tasks.NativeGossip.ChildrenTest do
+  @moduledoc "Both tasks beside a healthy cluster of the README's children, with default names that no DNS knows."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.Mesh
+  alias NativeGossip.Test.Lan
+
+  @secret "the secret of this test"
+
+  setup %{network: network} do
+    beams = for n <- 1..2, do: network |> Lan.host(n) |> Lan.room()
+    Mesh.await(Enum.map(beams, &Lan.child(&1, secret: @secret, heartbeat_interval: 200)))
+    %{host: Lan.host(network, 3)}
+  end
+
+  defp mix(%{enter: [program | enter]}, arguments) do
+    environment = [{"MIX_ENV", "test"}, {"GOSSIP_SECRET", @secret}]
+    System.cmd(program, enter ++ ["mix" | arguments], env: environment, stderr_to_stdout: true)
+  end
+
+  test "the doctor finds nothing given the child, and otherwise says that it can't know", %{
+    host: host
+  } do
+    doctor = &mix(host, ["native_gossip.doctor", "--seconds", "3" | &1])
+    options = ~S|cluster: "app", secret: System.get_env("GOSSIP_SECRET")|
+
+    for child <- [options, "{NativeGossip, #{options}},"] do
+      assert {printed, 0} = doctor.(["--child", child])
+      assert printed =~ ~r/probed 2 nodes.*Nothing wrong found, 2 nodes heard/s
+    end
+
+    # This project has a topology in its config, and this VM has none.
+    unknowing = Lan.doctor(Lan.beam(host, name: nil))
+    assert "#{unknowing}" =~ ~r/1 finding:\n- \[config_unknown\].*--child/
+  end
+
+  test "the map finds a node by its host's address, and says so if given its name", %{host: host} do
+    map = &mix(host, ["native_gossip.map", "--cookie", "native_gossip", "--node", &1])
+    assert {printed, 0} = map.("app@10.77.0.2")
+    assert printed =~ ~r/2 answered. Asked by app@room2.*Nothing wrong found/s
+
+    assert {printed, 1} = map.("app@room2")
+    assert printed =~ ~r/name_unresolved.*Give its host by address.*bin.my_app rpc/s
+  end
+end
