@@ -155,17 +155,6 @@ defmodule NativeGossip.Bench do
 
   defp argument(key, default), do: " [#{String.upcase("#{key}")} (#{default})]"
 
-  @doc "All benchmarks as docs/performance.md shows them."
-  @spec table :: String.t()
-  def table do
-    rows =
-      for module <- all(),
-          about = module.about(),
-          do: "| `bin/bench #{words(about)}` | #{about.text} |\n"
-
-    "| command | what it measures |\n|---|---|\n#{rows}"
-  end
-
   @doc "The command that runs a benchmark with these arguments."
   @spec command(about, arguments) :: String.t()
   def command(about, arguments) do

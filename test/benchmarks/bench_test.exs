@@ -28,10 +28,6 @@ defmodule NativeGossip.BenchTest do
     end
   end
 
-  test "docs/performance.md has the table of benchmarks as it is rendered" do
-    assert File.read!("docs/performance.md") =~ Bench.table()
-  end
-
   test "each plot is in docs/performance.md, and each file of figures is of a command" do
     paper = File.read!("docs/performance.md")
 
