@@ -152,13 +152,10 @@ defmodule NativeGossip.ClusterMap.Findings do
   end
 
   defp of_status(:gone, nodes, _map) do
-    for {ms, names} <- Enum.group_by(nodes, & &1.lost_ms, & &1.name),
-        do:
-          Finding.new(:gone,
-            others: names,
-            since: ms && ", for #{Words.span(ms)} and without a goodbye",
-            lost_ms: ms
-          )
+    for {ms, names} <- Enum.group_by(nodes, & &1.lost_ms, & &1.name) do
+      since = ms && ", for #{Words.span(ms)} and without a goodbye"
+      Finding.new(:gone, others: names, since: since, lost_ms: ms)
+    end
   end
 
   defp of_status(:not_asked, nodes, map),

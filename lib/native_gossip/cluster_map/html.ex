@@ -57,16 +57,9 @@ defmodule NativeGossip.ClusterMap.Html do
   defp picture(map) do
     nodes = Outline.nodes(map)
     numbered = Enum.with_index(nodes, &{"#{&2 + 1}. #{&1.name}", Outline.condition(map, &1)})
-
-    trouble =
-      for {name, {kind, words}} <- numbered,
-          kind in [:faulty, :lost],
-          do: tag(:p, tag(:strong, "#{name} #{words}"))
-
-    rest =
-      for {name, {kind, _}} <- numbered,
-          kind not in [:faulty, :lost],
-          do: tag(:div, [class: "col-sm-6"], name)
+    {trouble, rest} = Enum.split_with(numbered, fn {_, {kind, _}} -> kind in [:faulty, :lost] end)
+    trouble = for {name, {_kind, words}} <- trouble, do: tag(:p, tag(:strong, "#{name} #{words}"))
+    rest = for {name, _condition} <- rest, do: tag(:div, [class: "col-sm-6"], name)
 
     tag(:div, [class: "row"], [
       tag(:div, [class: "col-lg-5"], Picture.svg(map, nodes)),
@@ -78,15 +71,8 @@ defmodule NativeGossip.ClusterMap.Html do
     rows =
       for {name, link} <- Enum.sort(node.hears) do
         heard = link.heard_ms && "#{Words.span(link.heard_ms)} ago"
-
-        [
-          name,
-          link.state,
-          heard,
-          link.address,
-          link.interface,
-          link.loss && "#{round(link.loss)} %"
-        ]
+        lost = link.loss && "#{round(link.loss)} %"
+        [name, link.state, heard, link.address, link.interface, lost]
       end
 
     tag(:div, [class: "card mb-4"], table(~w(name state heard from interface lost), rows))

@@ -21,21 +21,13 @@ defmodule NativeGossip.ClusterMap.Picture do
     {healthy, faults} = map |> links(nodes) |> Enum.split_with(&(elem(&1, 0) == :healthy))
     path = for {:healthy, a, b} <- healthy, do: "M#{point(places[a])}L#{point(places[b])}"
     {width, height} = {radius + 20, if(count > 2, do: radius + 20, else: 30)}
+    box = "#{-width} #{-height} #{2 * width} #{2 * height}"
 
-    tag(
-      :svg,
-      [
-        viewBox: "#{-width} #{-height} #{2 * width} #{2 * height}",
-        "text-anchor": "middle",
-        "font-weight": "bold",
-        "font-size": 13
-      ],
-      [
-        tag(:path, [d: path, stroke: @colours[:healthy], "stroke-width": min(2, 4 / count)], []),
-        Enum.map(faults, &fault(&1, places, length(faults) <= @labelled)),
-        Enum.with_index(nodes, &dot(&1, &2 + 1, places[&1.name], Outline.condition(map, &1)))
-      ]
-    )
+    tag(:svg, [viewBox: box, "text-anchor": "middle", "font-weight": "bold", "font-size": 13], [
+      tag(:path, [d: path, stroke: @colours[:healthy], "stroke-width": min(2, 4 / count)], []),
+      Enum.map(faults, &fault(&1, places, length(faults) <= @labelled)),
+      Enum.with_index(nodes, &dot(&1, &2 + 1, places[&1.name], Outline.condition(map, &1)))
+    ])
   end
 
   defp place(turn, radius) do
@@ -47,14 +39,11 @@ defmodule NativeGossip.ClusterMap.Picture do
     nodes = Enum.reject(nodes, & &1.lost_ms)
     pairs = Map.new(Enum.concat(Findings.matrix(map, nodes, nodes)), &{{&1.from, &1.to}, &1})
     frozen = for %{status: :no_answer, name: name} <- nodes, do: name
+    lossy = Enum.filter(map.findings, &(&1.code == :lossy))
 
-    lossy =
-      for %{code: :lossy} = f <- map.findings,
-          a <- f.faulty ++ f.seen_by,
-          b <- f.nodes,
-          f.faulty -- [a, b] == [],
-          into: MapSet.new(),
-          do: Enum.sort([a, b])
+    lossy? = fn ends ->
+      Enum.any?(lossy, &(ends -- &1.nodes == [] and &1.faulty -- ends == []))
+    end
 
     for {{a, b}, pair} <- pairs, a < b and pair.connected != nil do
       # Heartbeats of a one-way link only pass from the first node to the second.
@@ -64,7 +53,7 @@ defmodule NativeGossip.ClusterMap.Picture do
         {:deaf, :heard, _} -> {"one way", a, b}
         {:heard, :deaf, _} -> {"one way", b, a}
         {one, other, _} when :deaf in [one, other] -> {"not heard", a, b}
-        _heard -> {if([a, b] in lossy, do: "lossy", else: :healthy), a, b}
+        _heard -> {if(lossy?.([a, b]), do: "lossy", else: :healthy), a, b}
       end
     end
   end
@@ -87,13 +76,11 @@ defmodule NativeGossip.ClusterMap.Picture do
   end
 
   defp dot(node, number, place, {condition, _words}) do
+    radius = if condition == :healthy, do: 12, else: 16
+
     tag(:g, [transform: "translate(#{point(place)})"], [
       tag(:title, node.name),
-      tag(
-        :circle,
-        [r: if(condition == :healthy, do: 12, else: 16), fill: @colours[condition]],
-        []
-      ),
+      tag(:circle, [r: radius, fill: @colours[condition]], []),
       tag(:text, [y: 5, fill: "white"], number)
     ])
   end

@@ -40,12 +40,9 @@ defmodule NativeGossip.Diagnosis.Steps do
   defp candidates({_sources, _port} = heard, facts),
     do: Candidates.list(~c"#{facts.host}", facts.family, heard)
 
-  defp candidates(nil, %{resolver: NativeGossip.Epmd, name: name, host: host, family: family}),
-    do:
-      with(
-        {:ok, found, _entry} <- Candidates.find(~c"#{name}", ~c"#{host}", family),
-        do: {:ok, found}
-      )
+  defp candidates(nil, %{resolver: NativeGossip.Epmd, name: name, host: host, family: family}) do
+    with {:ok, all, _entry} <- Candidates.find(~c"#{name}", ~c"#{host}", family), do: {:ok, all}
+  end
 
   defp candidates(nil, _facts), do: nil
 

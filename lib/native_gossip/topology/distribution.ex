@@ -57,12 +57,9 @@ defmodule NativeGossip.Topology.Distribution do
 
   @doc "The address of the other end of the connection to a node."
   @spec peer(node) :: {:inet.ip_address(), :inet.port_number()} | nil
-  def peer(node),
-    do:
-      with(
-        {:net_address, peer, _host, _protocol, _family} <- connection(node)[:address],
-        do: peer
-      )
+  def peer(node) do
+    with {:net_address, peer, _host, _protocol, _family} <- connection(node)[:address], do: peer
+  end
 
   @doc "A number that grows whenever the connection to a node receives something; nil if there is none."
   @spec received(node) :: non_neg_integer | nil

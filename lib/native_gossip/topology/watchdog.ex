@@ -76,7 +76,7 @@ defmodule NativeGossip.Topology.Watchdog do
       Connector.disconnect(state.cluster, node)
       0
     else
-      if silent_ms > div(limit + @tick_ms, 2), do: ask(node)
+      _ = if silent_ms > div(limit + @tick_ms, 2), do: ask(node)
       silent_ms
     end
   end

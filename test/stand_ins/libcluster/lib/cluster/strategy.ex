@@ -39,15 +39,16 @@ defmodule Cluster.Strategy do
   end
 
   @doc "Disconnects those of `nodes` that `list_nodes` lists."
-  @spec disconnect_nodes(atom, mfa, mfa, [node]) :: :ok when mfa: {module, atom, [term]}
+  @spec disconnect_nodes(atom, mfa, mfa, [node]) :: :ok | {:error, [{node, false}]}
+        when mfa: {module, atom, [term]}
   def disconnect_nodes(topology, disconnect, list_nodes, nodes) do
     listed = call(list_nodes, [])
 
-    for node <- nodes,
-        node in listed and call(disconnect, [node]) == true,
-        do: Logger.info(topology, "disconnected from #{inspect(node)}")
+    {ended, refused} =
+      nodes |> Enum.filter(&(&1 in listed)) |> Enum.split_with(&(call(disconnect, [&1]) == true))
 
-    :ok
+    Enum.each(ended, &Logger.info(topology, "disconnected from #{inspect(&1)}"))
+    if refused == [], do: :ok, else: {:error, Enum.map(refused, &{&1, false})}
   end
 
   defp attempt(topology, connect, node) do
