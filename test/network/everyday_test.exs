@@ -29,6 +29,10 @@ defmodule NativeGossip.Network.EverydayTest do
 
   defp assert_quiet(beams) do
     Mesh.await(beams)
+
+    # A node that is back is dialled 50 ms before it is answered.
+    heard = fn -> Enum.map(beams, &Lan.status(&1).peers.connected) end
+    Await.until("all hear each other", heard, &(Enum.uniq(&1) == [length(beams) - 1]))
     assert warnings(beams) ++ Enum.flat_map(beams, &Lan.lines(&1, :warning)) == []
     beams
   end
