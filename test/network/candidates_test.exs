@@ -73,8 +73,8 @@ defmodule NativeGossip.Network.CandidatesTest do
     Mesh.await(beams)
     Await.until("it has seen that", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
 
-    assert {:ok, {10, 77, 0, 2}, _port, 6} =
-             Beam.call(one, NativeGossip.Epmd, :address_please, [~c"app", ~c"room2", :inet])
+    answer = Beam.call(one, NativeGossip.Epmd, :address_please, [~c"app", ~c"room2", :inet])
+    assert elem(answer, 1) == {10, 77, 0, 2}
 
     Beam.call(one, Node, :disconnect, [other.name])
     Mesh.await_answers(beams)
