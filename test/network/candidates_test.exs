@@ -1,5 +1,5 @@
 defmodule NativeGossip.Network.CandidatesTest do
-  @moduledoc "Where a peer is dialled if its name and its heartbeats disagree. Only `room1` can dial."
+  @moduledoc "Where a peer is dialled if its name and its heartbeats disagree. Only host 1 can dial."
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
@@ -22,8 +22,14 @@ defmodule NativeGossip.Network.CandidatesTest do
     }
   end
 
-  defp start(host, args \\ [], options \\ []),
-    do: host |> Lan.room(args: args) |> Lan.child([heartbeat_interval: 200] ++ options)
+  # If two nodes dial each other at once, Erlang drops the attempt of the lesser name. So host 1 has the greatest.
+  defp start(host, args \\ [], options \\ []) do
+    host_name = if host.number == 1, do: "room9", else: "room#{host.number}"
+
+    host
+    |> Lan.room(host_name: host_name, args: args)
+    |> Lan.child([heartbeat_interval: 200] ++ options)
+  end
 
   defp dialled(beam, peer) do
     {address, _port} = Beam.call(beam, NativeGossip.Topology.Distribution, :peer, [peer.name])
