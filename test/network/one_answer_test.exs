@@ -143,14 +143,16 @@ defmodule NativeGossip.Network.OnePairTest do
   alias NativeGossip.Test.Lan
   alias NativeGossip.Test.Network.Filter
 
-  test "if two nodes don't even hear each other, every status names that pair, once", context do
+  # In each round, `global` may cut only one of the pair. The other nodes lose a connection every time.
+  test "if two nodes don't even hear each other, the others name that pair, once", context do
     [first, second | _] = hosts = Enum.map(1..4, &Lan.host(context.network, &1))
     Filter.block_tcp(first, second)
     Filter.drop_udp_of(first, second, 45_892)
     Filter.drop_udp_of(second, first, 45_892)
-    beams = for host <- hosts, do: host |> Lan.beam() |> Lan.child(heartbeat_interval: 500)
+    beams = Enum.map(hosts, &Lan.beam(&1, args: ~w(-kernel net_setuptime 3)))
+    Enum.each(beams, &Lan.child(&1, heartbeat_interval: 500))
 
-    for beam <- beams do
+    for beam <- Enum.drop(beams, 2) do
       findings = fn -> Enum.map(Lan.status(beam).findings, &{&1.code, &1.nodes}) end
       named? = &(&1 == [kept_apart: ["n1@10.77.0.1", "n2@10.77.0.2"]])
       Await.until("#{beam.name} names the pair", findings, named?, within: 120_000)
