@@ -3,7 +3,7 @@
 use std::{io, net::IpAddr, sync::LazyLock, thread, time::Duration};
 
 use native_gossip_core::{
-    Config, Event, NetworkConfig, Node, NodeName, Now, Time,
+    Config, Event, NetworkConfig, Node, NodeName, Now, Report, Time,
     status::{PeerStatus, Status},
 };
 use rand::rngs::StdRng;
@@ -49,6 +49,8 @@ pub struct Driver {
     clock: Clock,
     handle: Handle,
     commands: crossbeam_channel::Receiver<Command>,
+    /// These take effect after the packets that came before them: a goodbye precedes the end of its connection.
+    reports: Vec<(NodeName, Report)>,
     readiness_due: Time,
 }
 
@@ -69,6 +71,7 @@ impl Driver {
             clock: Clock::new(),
             handle: handle.clone(),
             commands,
+            reports: Vec::new(),
             readiness_due: Time::ZERO,
         };
         handle.publish_readiness(driver.node.readiness(driver.clock.now()));
@@ -137,7 +140,7 @@ impl Driver {
         let mut ends_slice = false;
         for command in self.commands.try_iter() {
             match command {
-                Command::Report(node, report) => self.node.report(now, &node, report),
+                Command::Report(node, report) => self.reports.push((node, report)),
                 Command::Seeds(seeds) => self.node.set_seeds(now, seeds),
                 Command::Port(port) => self.node.set_port(port),
                 Command::Drain => self.node.drain(now),
@@ -147,10 +150,11 @@ impl Driver {
         ends_slice
     }
 
-    /// Lets the node do what is due, read a batch of packets, and announce peers.
+    /// Lets the node do what is due, read a batch of packets, take note of connections, and announce peers.
     fn turn(&mut self, now: Now, headers: &mut Headers, announce: impl FnMut(NodeName)) -> Backlog {
         self.node.advance(now, &mut self.network);
         let backlog = self.receive(now, headers);
+        self.reports.drain(..).for_each(|(node, report)| self.node.report(now, &node, report));
         std::iter::from_fn(|| self.node.next_announcement(now)).for_each(announce);
         if backlog != Backlog::More {
             self.node.check_liveness(now, &mut self.network);
