@@ -3,25 +3,26 @@ defmodule Mix.Tasks.NativeGossip.ChildrenTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.Mesh
-  alias NativeGossip.Test.Lan
+  alias NativeGossip.Test.{Build, Lan}
+
+  @moduletag :tmp_dir
 
   @secret "the secret of this test"
 
-  setup %{network: network} do
+  setup %{network: network, tmp_dir: folder} do
     beams = for n <- 1..2, do: network |> Lan.host(n) |> Lan.room()
     Mesh.await(Enum.map(beams, &Lan.child(&1, secret: @secret, heartbeat_interval: 200)))
-    %{host: Lan.host(network, 3)}
+    %{host: Lan.host(network, 3), build: Build.copy(folder)}
   end
 
-  defp mix(%{enter: [program | enter]}, arguments) do
-    environment = [{"MIX_ENV", "test"}, {"GOSSIP_SECRET", @secret}]
+  defp mix(%{host: %{enter: [program | enter]}, build: build}, arguments) do
+    environment = [{"GOSSIP_SECRET", @secret} | build]
     System.cmd(program, enter ++ ["mix" | arguments], env: environment, stderr_to_stdout: true)
   end
 
-  test "the doctor finds nothing given the child, and otherwise says that it can't know", %{
-    host: host
-  } do
-    doctor = &mix(host, ["native_gossip.doctor", "--seconds", "3" | &1])
+  test "the doctor finds nothing given the child, and otherwise says that it can't know",
+       context do
+    doctor = &mix(context, ["native_gossip.doctor", "--seconds", "3" | &1])
     options = ~S|cluster: "app", secret: System.get_env("GOSSIP_SECRET")|
 
     for child <- [options, "{NativeGossip, #{options}},"] do
@@ -30,12 +31,12 @@ defmodule Mix.Tasks.NativeGossip.ChildrenTest do
     end
 
     # This project has a topology in its config, and this VM has none.
-    unknowing = Lan.doctor(Lan.beam(host, name: nil))
+    unknowing = Lan.doctor(Lan.beam(context.host, name: nil))
     assert "#{unknowing}" =~ ~r/1 finding:\n- \[config_unknown\].*--child/
   end
 
-  test "the map finds a node by its host's address, and says so if given its name", %{host: host} do
-    map = &mix(host, ["native_gossip.map", "--cookie", "native_gossip", "--node", &1])
+  test "the map finds a node by its host's address, and says so if given its name", context do
+    map = &mix(context, ["native_gossip.map", "--cookie", "native_gossip", "--node", &1])
     assert {printed, 0} = map.("app@10.77.0.2")
     assert printed =~ ~r/2 answered. Asked by app@room2.*Nothing wrong found/s
 

@@ -7,12 +7,13 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
 
   alias NativeGossip.ClusterMap
   alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, Mesh}
+  alias NativeGossip.Test.Build
 
   @moduletag :tmp_dir
 
   @cookie "a cookie of this test"
 
-  setup do
+  setup %{tmp_dir: folder} do
     epmd = Epmd.start_link(address: "127.0.0.1")
     port = FreePort.udp()
     config = [port: port, multicast_if: "127.0.0.1", heartbeat_interval: 200, secret: @cookie]
@@ -41,7 +42,7 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
     for beam <- [one, two], do: :ok = Beam.call(beam, Inside, :start_cluster, [topologies])
     true = Beam.call(one, Node, :connect, [plain.name])
     Mesh.await(beams)
-    %{epmd: epmd, one: one, two: two, plain: plain}
+    %{epmd: epmd, one: one, two: two, plain: plain, build: Build.copy(folder)}
   end
 
   defp map(beam, options \\ []), do: Beam.call(beam, NativeGossip, :map, [:lan, options])
@@ -57,7 +58,7 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
 
   defp run(context, shell, arguments) do
     arguments = shell ++ ["native_gossip.map", "--cookie", @cookie | arguments]
-    environment = [{"ERL_EPMD_PORT", "#{context.epmd.port}"}, {"MIX_ENV", "test"}]
+    environment = [{"ERL_EPMD_PORT", "#{context.epmd.port}"} | context.build]
     System.cmd("sh", arguments, env: environment)
   end
 
