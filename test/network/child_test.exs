@@ -20,9 +20,15 @@ defmodule NativeGossip.ChildTest do
     beam
   end
 
-  defp page(beam, node) do
+  defp render(beam, node) do
     {:safe, html} = Beam.call(beam, NativeGossip.DashboardPage, :render, [%{page: %{node: node}}])
     IO.iodata_to_binary(html)
+  end
+
+  # A node doesn't answer if it takes more than a second, or if its connection ends meanwhile.
+  defp page(beam, node) do
+    answered? = &(not (&1 =~ ~r/\[no_answer\]|doesn&#39;t answer/))
+    Await.until("all nodes answer", fn -> render(beam, node) end, answered?)
   end
 
   test "with a secret, hosts connect and unsigned heartbeats are refused", context do
@@ -105,7 +111,7 @@ defmodule NativeGossip.ChildTest do
       Beam.call(b, NativeGossip.Test.Topology, :part, [entry.strategy, NativeGossip.Topology.Loop])
 
     Beam.call(b, :sys, :suspend, [loop])
-    assert page(a, a.name) =~ "[no_answer]"
-    assert page(a, :"gone@10.77.0.1") =~ "gone@10.77.0.1 doesn&#39;t answer"
+    assert render(a, a.name) =~ "[no_answer]"
+    assert render(a, :"gone@10.77.0.1") =~ "gone@10.77.0.1 doesn&#39;t answer"
   end
 end
