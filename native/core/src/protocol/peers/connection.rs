@@ -1,0 +1,252 @@
+//! The connection to one peer. The first row that fits applies:
+//!
+//! | row | in state | on | next state |
+//! |---|---|---|---|
+//! | 1 | `Idle` | `Heard` | `Queued`, for the end of the pause that follows a failure |
+//! | 2 | `Up`, and a recheck is due | `Heard` | `Up`, with the recheck queued |
+//! | 3 | `Queued` | `Restarted` or `Goodbye` | `Idle` |
+//! | 4 | `Queued` | `Hurry` | `Queued`, for now |
+//! | 5 | `Queued` | `Turn` | `Dialling` |
+//! | 6 | `Up` | `Turn` | `Up`, with no recheck before the next report |
+//! | 7 | any | `Connected` | `Up` |
+//! | 8 | any | `Unreachable` | `Idle` |
+//! | 9 | any but `Idle` | `Ended`, since this host has moved | `Queued`, as in row 1 |
+//! | 10 | any | `Ended` | `Idle` |
+//! | 11 | any | anything else | the same |
+//!
+//! Only users with their own `connect` or `list_nodes` need rechecks: those may drop a peer without a report.
+
+use std::time::Duration;
+
+use super::failures::Failures;
+use crate::{
+    model::{DisconnectReason, status::Problem},
+    util::Time,
+};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum State {
+    /// The peer's next heartbeat queues it.
+    #[default]
+    Idle,
+    Queued(Turn),
+    Dialling,
+    Up {
+        since: Time,
+        /// Whether the end of the connection will be reported.
+        is_watched: bool,
+        recheck: Recheck,
+    },
+}
+
+/// When a connected peer is announced again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Recheck {
+    Never,
+    /// With its first heartbeat from this time on.
+    After(Time),
+    Queued(Time),
+}
+
+/// A place in the queue of dials.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Turn {
+    pub(super) at: Time,
+    pub(super) is_retry: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Input {
+    /// A heartbeat calls for an attempt. The peer has `head_start` to dial first.
+    Heard {
+        head_start: Duration,
+    },
+    Restarted,
+    Goodbye,
+    /// Another peer is back, so the fault that made this one wait may be over.
+    Hurry,
+    /// The peer is being announced.
+    Turn,
+    Connected {
+        is_watched: bool,
+        recheck: Recheck,
+    },
+    Unreachable,
+    Ended(DisconnectReason),
+}
+
+/// What an input has changed for the user.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    Began,
+    Failed,
+    Ended(DisconnectReason),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Connection {
+    state: State,
+    failures: Failures,
+    /// When it ended without a goodbye, unless the peer was heard or connected since.
+    lost_at: Option<Time>,
+    /// When the peer may be probed again.
+    probe_at: Time,
+}
+
+impl Connection {
+    pub(super) fn apply(&mut self, now: Time, input: Input) -> Option<Change> {
+        let change = self.record(now, input);
+        self.state = self.next_state(now, input);
+        change
+    }
+
+    /// Keeps the history from which pauses and problems follow.
+    fn record(&mut self, now: Time, input: Input) -> Option<Change> {
+        match input {
+            Input::Heard { .. } | Input::Hurry | Input::Turn => None,
+            Input::Restarted | Input::Goodbye => {
+                self.forget_failures();
+                None
+            }
+            Input::Connected { .. } => {
+                self.failures.connected(now);
+                self.lost_at = None;
+                (!self.is_up()).then_some(Change::Began)
+            }
+            Input::Unreachable => {
+                self.failures.attempt_failed(now);
+                Some(Change::Failed)
+            }
+            Input::Ended(_) if self.is_idle() => None,
+            Input::Ended(reason) => {
+                self.failures.connection_ended(now, self.up_for(now), reason);
+                self.lost_at = (reason != DisconnectReason::Left).then_some(now);
+                Some(Change::Ended(reason))
+            }
+        }
+    }
+
+    fn next_state(&self, now: Time, input: Input) -> State {
+        use State::{Dialling, Idle, Queued, Up};
+
+        match (self.state, input) {
+            // Row 1.
+            (Idle, Input::Heard { head_start }) => self.queued(now, head_start),
+            // Row 2.
+            (Up { since, is_watched, recheck: Recheck::After(at) }, Input::Heard { .. })
+                if at <= now =>
+            {
+                Up { since, is_watched, recheck: Recheck::Queued(at) }
+            }
+            // Row 3.
+            (Queued(_), Input::Restarted | Input::Goodbye) => Idle,
+            // Row 4.
+            (Queued(turn), Input::Hurry) => Queued(Turn { at: now, ..turn }),
+            // Row 5.
+            (Queued(_), Input::Turn) => Dialling,
+            // Row 6.
+            (Up { since, is_watched, .. }, Input::Turn) => {
+                Up { since, is_watched, recheck: Recheck::Never }
+            }
+            // Row 7.
+            (_, Input::Connected { is_watched, recheck }) => {
+                Up { since: self.up_since().unwrap_or(now), is_watched, recheck }
+            }
+            // Row 8.
+            (_, Input::Unreachable) => Idle,
+            // Row 9. We know where the peer is, so there is no need to hear it first.
+            (Queued(_) | Dialling | Up { .. }, Input::Ended(DisconnectReason::Moved)) => {
+                self.queued(now, Duration::ZERO)
+            }
+            // Row 10.
+            (_, Input::Ended(_)) => Idle,
+            // Row 11.
+            (state, _) => state,
+        }
+    }
+
+    fn queued(&self, now: Time, head_start: Duration) -> State {
+        let at = self.failures.retry_at().max(now) + head_start;
+        State::Queued(Turn { at, is_retry: self.failures.count() > 0 })
+    }
+
+    /// The peer was heard, so it is no longer missed. If it `was_overdue`, its losses were an outage that is over.
+    pub(super) fn peer_heard(&mut self, was_overdue: bool) {
+        self.lost_at = None;
+        if was_overdue {
+            self.failures.outage_ended();
+        }
+    }
+
+    /// What went wrong no longer describes the present.
+    pub(super) fn forget_failures(&mut self) {
+        self.failures = Failures::default();
+        self.probe_at = Time::ZERO;
+    }
+
+    pub(super) fn may_probe(&self, now: Time) -> bool {
+        self.probe_at <= now
+    }
+
+    pub(super) fn pause_probes(&mut self, until: Time) {
+        self.probe_at = until;
+    }
+
+    pub(super) fn state(&self) -> State {
+        self.state
+    }
+
+    pub(super) fn failures(&self) -> &Failures {
+        &self.failures
+    }
+
+    pub(super) fn lost_at(&self) -> Option<Time> {
+        self.lost_at
+    }
+
+    /// Its place in the queue of dials, if it waits there.
+    pub(super) fn turn(&self) -> Option<Turn> {
+        match self.state {
+            State::Queued(turn) => Some(turn),
+            State::Up { recheck: Recheck::Queued(at), .. } => Some(Turn { at, is_retry: false }),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.state == State::Idle
+    }
+
+    pub(super) fn is_up(&self) -> bool {
+        matches!(self.state, State::Up { .. })
+    }
+
+    /// Whether it is up, and its end may never be reported.
+    pub(super) fn is_unwatched(&self) -> bool {
+        matches!(self.state, State::Up { is_watched: false, .. })
+    }
+
+    /// Whether it is up, and a heartbeat can't change that.
+    pub(super) fn is_settled(&self) -> bool {
+        matches!(self.state, State::Up { recheck: Recheck::Never, .. })
+    }
+
+    /// What is wrong now, and since when. `heard_at` is the time of the peer's last heartbeat.
+    pub(super) fn problem(&self, now: Time, heard_at: Time) -> Option<(Problem, Time)> {
+        self.failures.problem(heard_at, self.up_for(now))
+    }
+
+    fn up_since(&self) -> Option<Time> {
+        match self.state {
+            State::Up { since, .. } => Some(since),
+            _ => None,
+        }
+    }
+
+    fn up_for(&self, now: Time) -> Duration {
+        self.up_since().map_or(Duration::ZERO, |since| now - since)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,97 @@
+//! What the engine and the node ask about peers.
+
+use std::{net::IpAddr, ops::Range, time::Duration};
+
+use super::{Peer, Peers};
+use crate::{
+    model::{Loss, NodeName, Silence, Standing},
+    packet::Heartbeat,
+    protocol::replay::Window,
+    util::Time,
+};
+
+impl Peers {
+    pub(crate) fn connected(&self) -> usize {
+        self.connected
+    }
+
+    /// Peers heard lately.
+    pub(crate) fn alive(&self) -> usize {
+        self.alive
+    }
+
+    /// When the next peer may be dialled.
+    pub(crate) fn next_turn(&self) -> Option<Time> {
+        self.dials.deadline()
+    }
+
+    /// When the last of the missed peers was lost.
+    pub(crate) fn last_loss(&self) -> Option<Time> {
+        self.table.values().filter_map(|peer| peer.connection().lost_at()).max()
+    }
+
+    /// The connected peers, and for how long each wasn't heard.
+    pub(crate) fn roll(&self, now: Time) -> Vec<(NodeName, Duration)> {
+        let connected = self.table.iter().filter(|(_, peer)| peer.connection().is_up());
+        connected.map(|(node, peer)| (node.clone(), peer.unheard_for(now))).collect()
+    }
+
+    /// The incarnations of the connected peers that haven't been heard for about this long.
+    pub(crate) fn unheard_for(
+        &self,
+        now: Time,
+        time: Range<Duration>,
+    ) -> impl Iterator<Item = u64> {
+        let connected = self.table.values().filter(|peer| peer.connection().is_up());
+        let unheard = connected.filter(move |peer| time.contains(&peer.unheard_for(now)));
+        unheard.filter_map(Peer::incarnation)
+    }
+
+    /// Returns the name without allocating, and which of its heartbeats came.
+    pub(crate) fn get(&self, name: &str) -> Option<(&NodeName, &Window)> {
+        self.table.get_key_value(name).map(|(node, peer)| (node, peer.window()))
+    }
+
+    /// `None` if the peer doesn't sign.
+    pub(crate) fn loss(&self, node: &NodeName) -> Option<Loss> {
+        self.table.get(node)?.total_loss()
+    }
+
+    /// Whether this peer is connected and should be heard.
+    pub(crate) fn is_expected(&self, node: &NodeName) -> bool {
+        self.table.get(node).is_some_and(Peer::is_expected)
+    }
+
+    pub(crate) fn is_up(&self, node: &NodeName) -> bool {
+        self.table.get(node).is_some_and(|peer| peer.connection().is_up())
+    }
+
+    pub(crate) fn is_missed(&self, node: &NodeName) -> bool {
+        self.table.get(node).is_some_and(|peer| peer.connection().lost_at().is_some())
+    }
+
+    /// What we know about the sender of a heartbeat that was just [noted](Self::note).
+    pub(crate) fn standing<'a>(
+        &self,
+        now: Time,
+        heartbeat: &'a Heartbeat,
+        silence: Silence,
+    ) -> Standing<'a> {
+        let node = &heartbeat.node;
+        match self.table.get(node) {
+            Some(peer) => peer.standing(now, heartbeat, silence),
+            None => Standing { node, is_connected: false, is_proven: false, is_in_group: false },
+        }
+    }
+
+    /// Where this peer has proved to be, and its port or 0. `None` unless it is heard.
+    pub(crate) fn dialable(
+        &self,
+        now: Time,
+        name: &str,
+        silence: Silence,
+    ) -> Option<(Vec<IpAddr>, u16)> {
+        let peer = self.table.get(name)?;
+        (peer.unheard_for(now) <= silence.silent).then(|| peer.place())
+    }
+}
