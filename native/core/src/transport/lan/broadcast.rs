@@ -1,24 +1,28 @@
 //! Heartbeats to a broadcast address, which needs no membership.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
-use super::membership::UNRETURNED;
+use super::{interfaces::any_interface, membership::UNRETURNED, scan::Scan};
 use crate::{
-    model::{Sent, SystemError},
+    model::{Fault, Sent, SystemError},
     util::Time,
 };
 
-#[derive(Default)]
 pub(super) struct Broadcast {
-    pub(super) send_error: Option<SystemError>,
+    target: SocketAddr,
+    send_error: Option<SystemError>,
     /// Our heartbeats since the last one that returned.
-    pub(super) unreturned: u32,
+    unreturned: u32,
     /// When another node was heard.
-    pub(super) heard_at: Option<Time>,
-    pub(super) is_deaf: bool,
+    heard_at: Option<Time>,
+    is_deaf: bool,
 }
 
 impl Broadcast {
+    pub(super) fn new(target: SocketAddr) -> Self {
+        Self { target, send_error: None, unreturned: 0, heard_at: None, is_deaf: false }
+    }
+
     pub(super) fn sent(&mut self, result: Sent) {
         if result.is_ok() {
             self.unreturned = self.unreturned.saturating_add(1);
@@ -26,9 +30,32 @@ impl Broadcast {
         self.send_error = result.err();
     }
 
+    /// Our own heartbeat returned, or may have been dropped unread.
+    pub(super) fn reset_unreturned(&mut self) {
+        self.unreturned = 0;
+    }
+
+    /// Another node was heard.
+    pub(super) fn heard(&mut self, now: Time) {
+        self.heard_at = Some(now);
+    }
+
     /// If others are heard, the target may be another host or network on purpose.
-    pub(super) fn check(&mut self, now: Time, overdue: Duration) {
-        self.is_deaf =
-            self.unreturned > UNRETURNED && self.heard_at.is_none_or(|at| now - at > overdue);
+    pub(super) fn check_hearing(&mut self, now: Time, overdue: Duration) {
+        let hears_others = self.heard_at.is_some_and(|at| now - at <= overdue);
+        self.is_deaf = self.unreturned > UNRETURNED && !hears_others;
+    }
+
+    pub(super) fn faults(&self, scan: &Scan) -> Vec<Fault> {
+        let mut faults = Vec::new();
+        if let Some(error) = &self.send_error {
+            faults.push(Fault::SendTo { target: self.target, error: error.clone() });
+        }
+        if self.is_deaf {
+            let group = self.target.ip();
+            let interface = scan.routed_interface().cloned().unwrap_or(any_interface(group));
+            faults.push(Fault::Deaf { group, interface });
+        }
+        faults
     }
 }

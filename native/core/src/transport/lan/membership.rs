@@ -32,17 +32,17 @@ pub(super) enum Symptom {
 }
 
 pub(super) struct Membership {
-    pub(super) interface: InterfaceAddress,
+    interface: InterfaceAddress,
     group: IpAddr,
     joined_at: Option<Time>,
     join_error: Option<JoinError>,
     send_error: Option<SystemError>,
     /// Our heartbeats since the last one that returned.
-    pub(super) unreturned: u32,
+    unreturned: u32,
     is_deaf: bool,
     returned_at: Option<Time>,
     /// When a node of another host was heard.
-    pub(super) heard_at: Option<Time>,
+    heard_at: Option<Time>,
     /// A peer that was heard here, preferably a connected one. While it is connected, some node should be heard.
     witness: Option<NodeName>,
     rejoin: Backoff,
@@ -65,12 +65,32 @@ impl Membership {
         }
     }
 
+    pub(super) fn interface(&self) -> &InterfaceAddress {
+        &self.interface
+    }
+
     pub(super) fn is_joined(&self) -> bool {
         self.joined_at.is_some()
     }
 
     pub(super) fn works(&self) -> bool {
         self.is_joined() && self.send_error.is_none() && !self.is_deaf
+    }
+
+    /// Whether a packet that came by the interface with this index may have come by this membership. The index is
+    /// `None` if it is unknown, and ours is 0 if the system chose the interface.
+    pub(super) fn may_receive_on(&self, index: Option<u32>) -> bool {
+        let ours = self.interface.index;
+        self.is_joined() && (ours == 0 || index.is_none_or(|index| index == ours))
+    }
+
+    pub(super) fn hears_others(&self, now: Time, within: Duration) -> bool {
+        self.heard_at.is_some_and(|at| now - at <= within)
+    }
+
+    /// Whether our last heartbeat hasn't returned, although the one before did.
+    pub(super) fn has_missed_one(&self) -> bool {
+        self.unreturned == 1
     }
 
     /// Why it isn't joined, if the system allows no more memberships.
@@ -112,6 +132,11 @@ impl Membership {
         self.unreturned = 0;
         self.is_deaf = false;
         self.returned_at = Some(now);
+    }
+
+    /// Our heartbeats may have returned, and been dropped unread.
+    pub(super) fn reset_unreturned(&mut self) {
+        self.unreturned = 0;
     }
 
     /// A node of another host was heard.

@@ -1,9 +1,10 @@
-//! The nodes of the LAN: on which interfaces we are a member of their multicast group, unless we broadcast.
+//! This host's local networks. It scans the interfaces, and keeps the group in step with them.
 
 mod broadcast;
 mod interfaces;
 mod membership;
 mod moves;
+mod multicast;
 mod scan;
 
 use std::{
@@ -13,17 +14,12 @@ use std::{
 };
 
 use self::{
-    broadcast::Broadcast,
-    interfaces::{Chosen, any_interface, choose, choose_blindly},
-    membership::{Membership, Symptom},
-    moves::Moves,
-    scan::Scan,
+    broadcast::Broadcast, membership::Membership, moves::Moves, multicast::Multicast, scan::Scan,
 };
 use crate::{
     model::{
-        Channel, Component, Event, Fault, InterfaceAddress, InterfaceNews, InterfaceSelection,
-        InterfaceSelector, Network, NetworkConfig, NodeName, RecvMeta, Sent, Silence, Standing,
-        status::MembershipStatus,
+        Channel, Component, Event, Fault, InterfaceAddress, InterfaceNews, Network, NetworkConfig,
+        NodeName, RecvMeta, Sent, Silence, Standing, status::MembershipStatus,
     },
     util::Time,
 };
@@ -37,68 +33,68 @@ const RARE_SCAN_INTERVAL: Duration = Duration::from_secs(30);
 /// Time from a change, or a failed send, to the scan. Changes come in several pieces.
 const SCAN_DELAY: Duration = Duration::from_millis(250);
 
-/// Interfaces that a fault names.
-const NAMED: usize = 3;
+/// How one packet reaches all nodes of a LAN.
+enum Group {
+    Multicast(Multicast),
+    Broadcast(Broadcast),
+}
 
-pub(super) struct Group {
+/// What the transport has yet to take.
+#[derive(Default)]
+struct Outbox {
+    events: Vec<Event>,
+    /// Something happened after which others may not know that we are here.
+    wants_burst: bool,
+}
+
+pub(super) struct Lan {
+    group: Group,
     target: SocketAddr,
-    wanted: InterfaceSelection,
-    /// Whether the fault of one interface doesn't matter while another one works.
-    is_lenient: bool,
-    /// Whether the system delivers packets of joined groups to our socket.
+    /// Whether the system delivers what is sent to the target to our socket.
     hears: bool,
-    /// The most important first.
-    memberships: Vec<Membership>,
-    /// Names of interfaces to which the route has led.
-    remembered: Vec<String>,
-    /// Takes the place of the memberships.
-    broadcast: Option<Broadcast>,
     /// The address in this node's name.
     named: Option<IpAddr>,
     scan: Scan,
-    moves: Moves,
     scan_at: Time,
-    /// Why the last scan failed, and the interfaces that it didn't find.
-    missing: Vec<Fault>,
-    /// When packets were last dropped unread.
-    overrun_at: Time,
-    wants_burst: bool,
+    moves: Moves,
     /// The faults that were raised, and not cleared yet.
     raised: BTreeMap<Component, Fault>,
-    events: Vec<Event>,
+    outbox: Outbox,
 }
 
-impl Group {
+/// Following the interfaces.
+impl Lan {
     pub(super) fn new(config: &NetworkConfig, hears: bool) -> Self {
+        let group = if config.broadcast_only {
+            Group::Broadcast(Broadcast::new(config.target()))
+        } else {
+            Group::Multicast(Multicast::new(config, hears))
+        };
         Self {
+            group,
             target: config.target(),
-            wanted: config.multicast_if.clone(),
-            is_lenient: !config.warn_interfaces,
             hears,
-            memberships: Vec::new(),
-            remembered: Vec::new(),
-            broadcast: config.broadcast_only.then(Broadcast::default),
             named: None,
             scan: Scan::default(),
-            moves: Moves::default(),
             scan_at: Time::ZERO,
-            missing: Vec::new(),
-            overrun_at: Time::ZERO,
-            wants_burst: false,
+            moves: Moves::default(),
             raised: BTreeMap::new(),
-            events: Vec::new(),
+            outbox: Outbox::default(),
         }
     }
 
     /// There is a new socket, which has joined nothing.
     pub(super) fn restart(&mut self, now: Time) {
-        self.memberships.clear();
+        if let Group::Multicast(multicast) = &mut self.group {
+            multicast.restart();
+        }
         self.scan_at = now;
     }
 
     /// Sets the address in this node's name.
     pub(super) fn set_named(&mut self, now: Time, named: Option<IpAddr>) {
-        if std::mem::replace(&mut self.named, named) != named {
+        if self.named != named {
+            self.named = named;
             self.scan_at = now;
         }
     }
@@ -108,103 +104,97 @@ impl Group {
         self.scan_at
     }
 
-    pub(super) fn scan(&self) -> &Scan {
-        &self.scan
-    }
-
-    /// Returns whether something happened since the last call after which others may not know that we are here.
-    pub(super) fn wants_burst(&mut self) -> bool {
-        std::mem::take(&mut self.wants_burst)
-    }
-
-    /// Returns the events since the last call. `has_detour` says whether peers are reached by the fallback.
-    pub(super) fn take_events(&mut self, has_detour: bool) -> Vec<Event> {
-        let faults = self.faults(has_detour);
-        let is_over = |of: &Component| faults.iter().all(|fault| fault.component() != *of);
-        for (_, fault) in self.raised.extract_if(.., |component, _| is_over(component)) {
-            self.events.push(Event::FaultCleared(fault));
-        }
-        for fault in faults {
-            let before = self.raised.insert(fault.component(), fault.clone());
-            if before.as_ref() != Some(&fault) {
-                self.events.push(Event::FaultRaised(fault));
-            }
-        }
-        std::mem::take(&mut self.events)
-    }
-
     /// Scans the interfaces if it is time, and joins and leaves accordingly.
-    pub(super) fn reconcile<N: Network>(&mut self, now: Time, network: &mut N) {
+    pub(super) fn reconcile(&mut self, now: Time, network: &mut impl Network) {
         let news = network.interface_news();
         match news {
-            InterfaceNews::Changed => self.scan_at = self.scan_at.min(now + SCAN_DELAY),
-            InterfaceNews::Unknown => self.scan_at = self.scan_at.min(now + SCAN_INTERVAL),
+            InterfaceNews::Changed => self.scan_by(now + SCAN_DELAY),
+            InterfaceNews::Unknown => self.scan_by(now + SCAN_INTERVAL),
             InterfaceNews::Unchanged => {}
         }
         if now < self.scan_at {
             return;
         }
-        let scanned = Scan::new(network, self.target).map(|scan| self.scan = scan);
-        if !self.is_broadcast() {
-            let interfaces = self.choose(network, scanned);
-            self.replace(network, interfaces);
-            self.join_all(now, network);
-        }
-        let replaced = self.moves.scanned(now, &self.scan.addresses);
-        if !replaced.is_empty() {
-            self.wants_burst = true;
-            self.events.push(Event::AddressesReplaced(replaced));
-        }
+        self.rescan(now, network);
+        self.follow_moves(now);
         let is_calm = news != InterfaceNews::Unknown && self.faults(false).is_empty();
         self.scan_at = now + if is_calm { RARE_SCAN_INTERVAL } else { SCAN_INTERVAL };
     }
 
-    /// The interfaces on which we are a member.
-    pub(super) fn joined(&self) -> impl Iterator<Item = &InterfaceAddress> {
-        let joined = self.memberships.iter().filter(|membership| membership.is_joined());
-        joined.map(|membership| &membership.interface)
+    fn rescan(&mut self, now: Time, network: &mut impl Network) {
+        let outcome = self.scan.refresh(network, self.target);
+        let Group::Multicast(multicast) = &mut self.group else { return };
+        let chosen = match outcome {
+            Ok(()) => multicast.choose(&self.scan, self.named),
+            Err(fault) => multicast.guess(fault, &self.scan, network),
+        };
+        multicast.keep_only(chosen, network, &mut self.outbox);
+        multicast.join_all(now, self.scan.routed(), network, &mut self.outbox);
     }
 
-    /// The broadcast addresses of the chosen interfaces on which no other host's multicast is heard.
-    pub(super) fn unheard_subnets(
-        &self,
+    fn follow_moves(&mut self, now: Time) {
+        let replaced = self.moves.scanned(now, self.scan.addresses());
+        if !replaced.is_empty() {
+            self.outbox.wants_burst = true;
+            self.outbox.events.push(Event::AddressesReplaced(replaced));
+        }
+    }
+
+    fn scan_by(&mut self, at: Time) {
+        self.scan_at = self.scan_at.min(at);
+    }
+
+    /// Looks whether we are deaf: our own heartbeats don't return, or connected peers are `overdue`.
+    pub(super) fn heal(
+        &mut self,
         now: Time,
-        silence: Silence,
-    ) -> impl Iterator<Item = IpAddr> {
-        let is_unheard =
-            move |m: &&Membership| m.heard_at.is_none_or(|at| now - at > silence.overdue);
-        let unheard = self.memberships.iter().filter(is_unheard);
-        unheard.filter_map(|membership| Some(self.scan.subnet(membership.interface.address)?.1))
-    }
-
-    /// Whether this host is in a subnet of one of the chosen interfaces.
-    pub(super) fn covers(&self, host: IpAddr) -> bool {
-        let is_chosen = |index| self.memberships.iter().any(|m| m.interface.index == index);
-        self.scan.subnet(host).is_some_and(|(index, _)| is_chosen(index))
-    }
-
-    /// A heartbeat was sent by this interface, or else by broadcast.
-    pub(super) fn sent(&mut self, now: Time, by: Option<&InterfaceAddress>, result: Sent) {
-        if let Some(broadcast) = &mut self.broadcast {
-            broadcast.sent(result);
-        } else if let Some(m) = self.memberships.iter_mut().find(|m| Some(&m.interface) == by) {
-            if result.is_err() {
-                self.scan_at = self.scan_at.min(now + SCAN_DELAY);
-            } else if self.hears && m.unreturned == 1 {
-                // The last heartbeat didn't return: a burst soon shows whether we are deaf.
-                self.wants_burst = true;
+        network: &mut impl Network,
+        overdue: Duration,
+        is_connected: impl Fn(&NodeName) -> bool,
+    ) {
+        if !self.hears {
+            return;
+        }
+        match &mut self.group {
+            Group::Multicast(multicast) => {
+                let has_failed =
+                    multicast.heal(now, overdue, is_connected, network, &mut self.outbox);
+                if has_failed {
+                    self.scan_at = now;
+                }
             }
-            m.sent(result);
+            Group::Broadcast(broadcast) => broadcast.check_hearing(now, overdue),
+        }
+    }
+}
+
+/// What is sent and heard.
+impl Lan {
+    /// A heartbeat was sent to the multicast group.
+    pub(super) fn sent_by(&mut self, now: Time, interface: &InterfaceAddress, result: Sent) {
+        if result.is_err() {
+            self.scan_by(now + SCAN_DELAY);
+        }
+        if let Group::Multicast(multicast) = &mut self.group {
+            multicast.sent(interface, result, &mut self.outbox);
         }
     }
 
-    /// Our own heartbeat returned from the group.
-    pub(super) fn returned(&mut self, now: Time, meta: &RecvMeta) {
-        if let Some(broadcast) = &mut self.broadcast {
-            broadcast.unreturned = 0;
+    /// A heartbeat was sent to the broadcast address that replaces the multicast group.
+    pub(super) fn sent_broadcast(&mut self, result: Sent) {
+        if let Group::Broadcast(broadcast) = &mut self.group {
+            broadcast.sent(result);
         }
-        for membership in self.received_by(meta) {
-            membership.returned(now);
+    }
+
+    /// Our own heartbeat returned.
+    pub(super) fn returned(&mut self, now: Time, meta: &RecvMeta, channel: Channel) {
+        match &mut self.group {
+            Group::Multicast(multicast) if channel == Channel::Group => {
+                multicast.returned(now, meta, &self.scan);
+            }
+            Group::Multicast(_) => {}
+            Group::Broadcast(broadcast) => broadcast.reset_unreturned(),
         }
     }
 
@@ -216,90 +206,86 @@ impl Group {
         channel: Channel,
         peer: Standing<'_>,
     ) {
-        if let Some(broadcast) = &mut self.broadcast {
-            broadcast.heard_at = Some(now);
-        }
-        // Nodes of this host are heard whatever the network does.
-        if channel == Channel::Group && !self.scan.has_address(meta.source.ip()) {
-            for membership in self.received_by(meta) {
-                membership.heard(now, peer.node, peer.is_connected);
+        match &mut self.group {
+            Group::Multicast(multicast) if channel == Channel::Group => {
+                multicast.heard(now, meta, &self.scan, peer);
             }
+            Group::Multicast(_) => {}
+            Group::Broadcast(broadcast) => broadcast.heard(now),
         }
     }
 
     /// Packets were dropped unread, and any heartbeat may have been among them.
     pub(super) fn overrun(&mut self, now: Time) {
-        self.overrun_at = now;
-        if let Some(broadcast) = &mut self.broadcast {
-            broadcast.unreturned = 0;
+        match &mut self.group {
+            Group::Multicast(multicast) => multicast.overrun(now),
+            Group::Broadcast(broadcast) => broadcast.reset_unreturned(),
         }
-        for membership in &mut self.memberships {
-            membership.unreturned = 0;
+    }
+}
+
+/// What the transport asks.
+impl Lan {
+    /// Returns whether something happened since the last call after which others may not know that we are here.
+    pub(super) fn wants_burst(&mut self) -> bool {
+        std::mem::take(&mut self.outbox.wants_burst)
+    }
+
+    /// Returns the events since the last call. `has_detour` says whether peers are reached by the fallback.
+    pub(super) fn take_events(&mut self, has_detour: bool) -> Vec<Event> {
+        let mut events = std::mem::take(&mut self.outbox.events);
+        let faults = self.faults(has_detour);
+        let is_over = |of: &Component| faults.iter().all(|fault| fault.component() != *of);
+        for (_, fault) in self.raised.extract_if(.., |component, _| is_over(component)) {
+            events.push(Event::FaultCleared(fault));
+        }
+        for fault in faults {
+            let before = self.raised.insert(fault.component(), fault.clone());
+            if before.as_ref() != Some(&fault) {
+                events.push(Event::FaultRaised(fault));
+            }
+        }
+        events
+    }
+
+    fn faults(&self, has_detour: bool) -> Vec<Fault> {
+        match &self.group {
+            Group::Multicast(multicast) => multicast.faults(has_detour),
+            Group::Broadcast(broadcast) => broadcast.faults(&self.scan),
         }
     }
 
-    /// Joins again where we seem to be deaf: our own heartbeats don't return, or connected peers are `overdue`.
-    pub(super) fn heal<N: Network>(
-        &mut self,
-        now: Time,
-        network: &mut N,
-        overdue: Duration,
-        is_connected: impl Fn(&NodeName) -> bool,
-    ) {
-        if !self.hears {
-            return;
-        }
-        if let Some(broadcast) = &mut self.broadcast {
-            broadcast.check(now, overdue);
-        }
-        let silent_since = (self.overrun_at + overdue <= now).then(|| now.before(overdue));
-        for membership in &mut self.memberships {
-            let Some(symptom) = membership.symptom(now, silent_since, &is_connected) else {
-                continue;
-            };
-            match symptom {
-                // A burst soon shows whether it helped.
-                Symptom::Deaf => self.wants_burst = true,
-                Symptom::PeersSilent => {
-                    let interface = membership.interface.clone();
-                    self.events.push(Event::PeersSilent(self.target.ip(), interface));
-                }
-            }
-            self.events.extend(membership.rejoin(now, network, symptom));
-            if !membership.is_joined() {
-                self.scan_at = now;
-            }
-        }
+    pub(super) fn scan(&self) -> &Scan {
+        &self.scan
     }
 
     pub(super) fn is_broadcast(&self) -> bool {
-        self.broadcast.is_some()
+        matches!(self.group, Group::Broadcast(_))
     }
 
-    pub(super) fn hears(&self) -> bool {
+    pub(super) fn hears_groups(&self) -> bool {
         self.hears && !self.is_broadcast()
     }
 
-    /// What is wrong now.
-    fn faults(&self, has_detour: bool) -> Vec<Fault> {
-        let target = self.target;
-        let mut faults = self.missing.clone();
-        if let Some(broadcast) = &self.broadcast {
-            if let Some(error) = &broadcast.send_error {
-                faults.push(Fault::SendTo { target, error: error.clone() });
-            }
-            if broadcast.is_deaf {
-                let routed = self.scan.interface(self.scan.routed).cloned();
-                let interface = routed.unwrap_or_else(|| any_interface(target.ip()));
-                faults.push(Fault::Deaf { group: target.ip(), interface });
-            }
-        }
-        let has_a_way = has_detour || self.memberships.iter().any(Membership::works);
-        if !self.is_lenient || !has_a_way {
-            faults.extend(self.memberships.iter().flat_map(|membership| membership.faults(target)));
-            faults.extend(self.limit_fault());
-        }
-        faults
+    /// The interfaces on which we are a member.
+    pub(super) fn joined(&self) -> impl Iterator<Item = &InterfaceAddress> {
+        let joined = self.memberships().iter().filter(|membership| membership.is_joined());
+        joined.map(Membership::interface)
+    }
+
+    /// The broadcast addresses of the chosen interfaces on which no other host's multicast is heard.
+    pub(super) fn unheard_subnets(&self, now: Time, silence: Silence) -> Vec<IpAddr> {
+        self.memberships()
+            .iter()
+            .filter(|membership| !membership.hears_others(now, silence.overdue))
+            .filter_map(|membership| self.scan.broadcast_for(membership.interface().address))
+            .collect()
+    }
+
+    /// Whether this host is in a subnet of one of the chosen interfaces.
+    pub(super) fn covers(&self, host: IpAddr) -> bool {
+        let Some(subnet) = self.scan.subnet(host) else { return false };
+        self.memberships().iter().any(|membership| membership.interface().index == subnet.index)
     }
 
     /// The chosen interfaces, and those that are missing. `falls_back_to` says whether a broadcast address is in use.
@@ -308,99 +294,20 @@ impl Group {
         now: Time,
         falls_back_to: impl Fn(IpAddr) -> bool,
     ) -> Vec<MembershipStatus> {
-        let chosen = self.memberships.iter().map(|membership| {
-            let mut faults = membership.faults(self.target);
-            if membership.limit_error().is_some() {
-                faults.extend(self.limit_fault());
-            }
-            let subnet = self.scan.subnet(membership.interface.address);
-            let broadcast = subnet.map(|(_, address)| address).filter(|to| falls_back_to(*to));
-            MembershipStatus { faults, broadcast, ..membership.status(now) }
-        });
-        let missing = self.missing.iter().filter_map(|fault| {
-            let Fault::InterfaceMissing { wanted, .. } = fault else { return None };
-            let (name, address) = match wanted {
-                InterfaceSelector::Name(name) => (Some(name.clone()), None),
-                InterfaceSelector::Address(address) => (None, Some(*address)),
-            };
-            let faults = vec![fault.clone()];
-            Some(MembershipStatus { name, address, faults, ..MembershipStatus::default() })
-        });
-        chosen.chain(missing).collect()
-    }
-
-    fn limit_fault(&self) -> Option<Fault> {
-        let error = self.memberships.iter().find_map(Membership::limit_error)?.clone();
-        let beyond = self.memberships.iter().filter(|m| m.limit_error().is_some());
-        let some = beyond.clone().take(NAMED).map(|m| m.interface.clone()).collect();
-        Some(Fault::JoinLimit {
-            group: self.target.ip(),
-            missing: beyond.count(),
-            of: self.memberships.len(),
-            some,
-            error,
-        })
-    }
-
-    /// Returns the interfaces to join on, and notes what is missing.
-    fn choose<N: Network>(
-        &mut self,
-        network: &mut N,
-        scanned: Result<(), Fault>,
-    ) -> Vec<InterfaceAddress> {
-        let group = self.target.ip();
-        let Scan { addresses, routed } = &self.scan;
-        let Err(fault) = scanned else {
-            let Chosen { interfaces, missing } =
-                choose(&self.wanted, group, addresses, *routed, self.named, &mut self.remembered);
-            self.missing = missing;
-            return interfaces;
-        };
-        self.missing = vec![fault];
-        if addresses.is_empty() || self.memberships.is_empty() {
-            return choose_blindly(&self.wanted, group, network);
+        let Group::Multicast(multicast) = &self.group else { return Vec::new() };
+        let mut statuses = multicast.status(now);
+        for (status, membership) in statuses.iter_mut().zip(multicast.memberships()) {
+            let broadcast = self.scan.broadcast_for(membership.interface().address);
+            status.broadcast = broadcast.filter(|address| falls_back_to(*address));
         }
-        // What an earlier scan found is the better guess.
-        self.memberships.iter().map(|membership| membership.interface.clone()).collect()
+        statuses
     }
 
-    /// Keeps the memberships on these interfaces, and leaves all others.
-    fn replace<N: Network>(&mut self, network: &mut N, chosen: Vec<InterfaceAddress>) {
-        let mut known = std::mem::take(&mut self.memberships);
-        let kept = |interface| match known.iter().position(|m| m.interface == interface) {
-            Some(place) => known.swap_remove(place),
-            None => Membership::new(self.target.ip(), interface),
-        };
-        self.memberships = chosen.into_iter().map(kept).collect();
-        for mut membership in known {
-            self.events.extend(membership.leave(network));
+    fn memberships(&self) -> &[Membership] {
+        match &self.group {
+            Group::Multicast(multicast) => multicast.memberships(),
+            Group::Broadcast(_) => &[],
         }
-    }
-
-    fn join_all<N: Network>(&mut self, now: Time, network: &mut N) {
-        for place in 0..self.memberships.len() {
-            let Some([membership, lesser @ ..]) = self.memberships.get_mut(place..) else { break };
-            if membership.is_joined() {
-                continue;
-            }
-            self.events.extend(membership.join(now, network));
-            // While the route's interface was down, another one may have taken the last membership.
-            if membership.limit_error().is_some()
-                && Some(membership.interface.index) == self.scan.routed
-                && let Some(least) = lesser.iter_mut().rfind(|m| m.is_joined())
-            {
-                self.events.extend(least.leave(network));
-                self.events.extend(membership.join(now, network));
-            }
-            self.wants_burst |= membership.is_joined();
-        }
-    }
-
-    /// The memberships by which this may have come from the group.
-    fn received_by(&mut self, meta: &RecvMeta) -> impl Iterator<Item = &mut Membership> {
-        let index = meta.interface.or_else(|| self.scan.interface_towards(meta.source.ip()));
-        let is_its = move |its: u32| its == 0 || index.is_none_or(|index| index == its);
-        self.memberships.iter_mut().filter(move |m| m.is_joined() && is_its(m.interface.index))
     }
 }
 

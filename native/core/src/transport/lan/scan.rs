@@ -6,13 +6,27 @@ use crate::model::{Fault, InterfaceAddress, Network, ScanStep, ScannedAddress};
 
 #[derive(Default)]
 pub(crate) struct Scan {
-    pub(super) addresses: Vec<ScannedAddress>,
+    addresses: Vec<ScannedAddress>,
     /// The index of the interface to which the system routes our heartbeats.
-    pub(super) routed: Option<u32>,
+    routed: Option<u32>,
+}
+
+/// An IPv4 subnet that this host is in. The smallest one is the least.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Subnet {
+    host_mask: u32,
+    /// The index of its interface.
+    pub(super) index: u32,
+    broadcast: Ipv4Addr,
 }
 
 impl Scan {
-    pub(super) fn new(network: &mut impl Network, target: SocketAddr) -> Result<Self, Fault> {
+    /// Looks again. If that fails, the earlier result stays.
+    pub(super) fn refresh(
+        &mut self,
+        network: &mut impl Network,
+        target: SocketAddr,
+    ) -> Result<(), Fault> {
         let fault = |step| move |error| Fault::Scan { step, error };
         let addresses = network.interfaces().map_err(fault(ScanStep::Interfaces))?;
         // With IPv6, every interface has a route to the group.
@@ -20,15 +34,24 @@ impl Scan {
             SocketAddr::V4(target) => network.route(target).map_err(fault(ScanStep::Route))?,
             SocketAddr::V6(_) => None,
         };
-        Ok(Self { addresses, routed })
+        *self = Self { addresses, routed };
+        Ok(())
+    }
+
+    pub(super) fn addresses(&self) -> &[ScannedAddress] {
+        &self.addresses
+    }
+
+    pub(super) fn routed(&self) -> Option<u32> {
+        self.routed
+    }
+
+    pub(super) fn routed_interface(&self) -> Option<&InterfaceAddress> {
+        self.interface(self.routed)
     }
 
     pub(crate) fn has_address(&self, address: IpAddr) -> bool {
         self.all().any(|found| found.address == address)
-    }
-
-    pub(super) fn interface(&self, index: Option<u32>) -> Option<&InterfaceAddress> {
-        self.all().find(|found| Some(found.index) == index)
     }
 
     pub(crate) fn interface_name(&self, index: Option<u32>) -> Option<String> {
@@ -40,25 +63,20 @@ impl Scan {
         let mut owners = self.all().filter(|found| found.address == address);
         match (owners.next(), owners.next()) {
             (Some(owner), None) => Some(owner.index),
-            _ => self.subnet(address).map(|(index, _)| index),
+            _ => self.subnet(address).map(|subnet| subnet.index),
         }
     }
 
-    /// The interface and the broadcast address of the subnet that contains this address, if this host is in it.
-    pub(crate) fn subnet(&self, address: IpAddr) -> Option<(u32, IpAddr)> {
+    /// The smallest of this host's subnets that contains the address.
+    pub(super) fn subnet(&self, address: IpAddr) -> Option<Subnet> {
         let IpAddr::V4(address) = address else { return None };
-        let subnets = self.addresses.iter().filter_map(|found| {
-            let IpAddr::V4(ours) = found.interface.address else { return None };
-            let hosts = u32::MAX.checked_shr(found.prefix_len.into())?;
-            let has_broadcast = found.is_up && !found.is_point_to_point && !ours.is_loopback();
-            let last = ours.to_bits() | hosts;
-            (has_broadcast && hosts > 1 && address.to_bits() | hosts == last).then_some((
-                hosts,
-                found.interface.index,
-                Ipv4Addr::from_bits(last),
-            ))
-        });
-        subnets.min().map(|(_, index, broadcast)| (index, broadcast.into()))
+        let subnets = self.addresses.iter().filter_map(Subnet::of);
+        subnets.filter(|subnet| subnet.contains(address)).min()
+    }
+
+    /// The broadcast address that reaches this address, if this host is in its subnet.
+    pub(crate) fn broadcast_for(&self, address: IpAddr) -> Option<IpAddr> {
+        self.subnet(address).map(|subnet| subnet.broadcast.into())
     }
 
     /// This address, and the others of its interface. Several interfaces may have the same link-local address.
@@ -69,7 +87,29 @@ impl Scan {
         [source].into_iter().chain(others.map(|other| other.address)).collect()
     }
 
+    fn interface(&self, index: Option<u32>) -> Option<&InterfaceAddress> {
+        self.all().find(|found| Some(found.index) == index)
+    }
+
     fn all(&self) -> impl Iterator<Item = &InterfaceAddress> {
         self.addresses.iter().map(|found| &found.interface)
+    }
+}
+
+impl Subnet {
+    /// `None` unless a broadcast can be sent there.
+    fn of(found: &ScannedAddress) -> Option<Self> {
+        let IpAddr::V4(address) = found.interface.address else { return None };
+        let host_mask = u32::MAX.checked_shr(found.prefix_len.into())?;
+        // A /31 has two hosts and no broadcast address.
+        if !found.is_up || found.is_point_to_point || address.is_loopback() || host_mask <= 1 {
+            return None;
+        }
+        let broadcast = Ipv4Addr::from_bits(address.to_bits() | host_mask);
+        Some(Self { host_mask, index: found.interface.index, broadcast })
+    }
+
+    fn contains(self, address: Ipv4Addr) -> bool {
+        address.to_bits() | self.host_mask == self.broadcast.to_bits()
     }
 }

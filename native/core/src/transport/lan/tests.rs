@@ -2,11 +2,12 @@ use super::*;
 use crate::{
     alerts::Alerts,
     model::fake::{FakeNetwork, GROUP, PORT, interface, limit, meta},
+    model::{InterfaceSelection, InterfaceSelector},
 };
 
-/// A group, and what it acts with.
+/// A LAN, and what it acts with.
 struct Host {
-    group: Group,
+    lan: Lan,
     network: FakeNetwork,
     alerts: Alerts,
 }
@@ -30,8 +31,8 @@ impl Host {
             warn_interfaces,
             receive_limit: 1000,
         };
-        let group = Group::new(&config, true);
-        Self { group, network: FakeNetwork::default(), alerts: Alerts::new(1) }
+        let lan = Lan::new(&config, true);
+        Self { lan, network: FakeNetwork::default(), alerts: Alerts::new(1) }
     }
 
     /// Scans at this second, and returns what that calls.
@@ -43,26 +44,26 @@ impl Host {
     ) -> Vec<String> {
         self.network.has(found);
         self.network.routed = routed.map(|interface| interface.index);
-        self.group.reconcile(secs(s), &mut self.network);
+        self.lan.reconcile(secs(s), &mut self.network);
         self.report(secs(s));
         self.network.take_calls()
     }
 
     fn send(&mut self, now: Time) {
-        for interface in self.group.joined().cloned().collect::<Vec<_>>() {
-            let sent = self.network.send_by(&interface, b"heartbeat", self.group.target);
-            self.group.sent(now, Some(&interface), sent);
+        for interface in self.lan.joined().cloned().collect::<Vec<_>>() {
+            let sent = self.network.send_by(&interface, b"heartbeat", self.lan.target);
+            self.lan.sent_by(now, &interface, sent);
         }
         self.report(now);
     }
 
     fn heal(&mut self, now: Time) {
-        self.group.heal(now, &mut self.network, Duration::from_secs(10), |_| false);
+        self.lan.heal(now, &mut self.network, Duration::from_secs(10), |_| false);
         self.report(now);
     }
 
     fn report(&mut self, now: Time) {
-        for event in self.group.take_events(false) {
+        for event in self.lan.take_events(false) {
             self.alerts.push(now, event);
         }
         self.alerts.log_lasting(now);
@@ -114,7 +115,7 @@ fn an_echo_without_its_interface_only_counts_for_the_interface_that_sent_it() {
         let now = secs(s);
         host.send(now);
         host.network.take_calls();
-        host.group.returned(now, &meta(tun0().address, None));
+        host.lan.returned(now, &meta(tun0().address, None), Channel::Group);
         host.heal(now);
     }
     assert_eq!(host.network.take_calls(), ["leave on eth0", "join on eth0"]);
@@ -161,12 +162,12 @@ fn interfaces_are_scanned_rarely_if_the_system_reports_changes_and_nothing_is_wr
     let mut host = Host::new(InterfaceSelection::All);
     host.network.news = InterfaceNews::Unchanged;
     host.scan(0, &[], None);
-    assert_eq!(host.group.deadline(), secs(2), "there is no interface");
+    assert_eq!(host.lan.deadline(), secs(2), "there is no interface");
     host.scan(2, &[eth0()], None);
-    assert_eq!(host.group.deadline(), secs(32));
+    assert_eq!(host.lan.deadline(), secs(32));
     host.network.news = InterfaceNews::Changed;
     host.scan(5, &[eth0()], None);
-    assert_eq!(host.group.deadline(), secs(5) + SCAN_DELAY);
+    assert_eq!(host.lan.deadline(), secs(5) + SCAN_DELAY);
 }
 
 #[test]
@@ -185,8 +186,8 @@ fn a_missing_echo_stays_a_fault_until_a_heartbeat_returns() {
     assert_eq!(calls, ["leave on eth0", "join on eth0"]);
     let fault = Fault::Deaf { group: GROUP, interface: eth0() };
     assert_eq!(host.alerts.take(), [Event::FaultRaised(fault.clone())]);
-    host.group.overrun(secs(5));
-    host.group.returned(secs(6), &meta([10, 0, 0, 1], Some(2)));
+    host.lan.overrun(secs(5));
+    host.lan.returned(secs(6), &meta([10, 0, 0, 1], Some(2)), Channel::Group);
     host.report(secs(6));
     assert_eq!(host.alerts.take(), [Event::FaultCleared(fault)]);
 }
@@ -204,7 +205,7 @@ fn a_membership_that_is_lost_again_and_again_heals_each_time_within_fifteen_seco
         let now = secs(s);
         host.send(now);
         if !is_lost {
-            host.group.returned(now, &meta([10, 0, 0, 1], Some(2)));
+            host.lan.returned(now, &meta([10, 0, 0, 1], Some(2)), Channel::Group);
         }
         host.heal(now);
         if host.network.take_calls().contains(&"join on eth0".into()) {
@@ -222,8 +223,8 @@ fn if_the_interfaces_cannot_be_listed_the_system_chooses_one() {
     assert_eq!(host.scan(0, &[eth0()], Some(&eth0())), ["join on default"]);
     let now = secs(1);
     host.send(now);
-    host.group.returned(now, &meta([10, 0, 0, 1], Some(2)));
-    assert!(host.group.status(now, |_| false)[0].returned_ago.is_some());
+    host.lan.returned(now, &meta([10, 0, 0, 1], Some(2)), Channel::Group);
+    assert!(host.lan.status(now, |_| false)[0].returned_ago.is_some());
     host.network.take_calls();
     host.network.refuse(&[]);
     assert_eq!(host.scan(2, &[eth0()], Some(&eth0())), ["leave on default", "join on eth0"]);
@@ -248,7 +249,7 @@ fn the_interface_of_the_route_gets_its_membership_back_from_a_lesser_one() {
     host.scan(0, &all, Some(&eth0()));
     host.scan(10, &all[..2], None);
     host.scan(20, &all, Some(&eth0()));
-    let joined = host.group.memberships.iter().filter(|m| m.is_joined());
-    assert_eq!(joined.map(|m| &m.interface.name).collect::<Vec<_>>(), ["eth0", "tun0"]);
+    let joined = host.lan.memberships().iter().filter(|m| m.is_joined());
+    assert_eq!(joined.map(|m| &m.interface().name).collect::<Vec<_>>(), ["eth0", "tun0"]);
     assert_eq!(host.scan(30, &all, Some(&eth0())), ["join on veth0"], "nothing else changes");
 }

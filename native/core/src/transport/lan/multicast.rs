@@ -1,0 +1,265 @@
+//! The memberships in the multicast group, one for each chosen interface.
+
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
+
+use super::{
+    Outbox,
+    interfaces::{choose, choose_blindly},
+    membership::{Membership, Symptom},
+    scan::Scan,
+};
+use crate::{
+    model::{
+        Event, Fault, InterfaceAddress, InterfaceSelection, InterfaceSelector, Network,
+        NetworkConfig, NodeName, RecvMeta, Sent, Standing, status::MembershipStatus,
+    },
+    util::Time,
+};
+
+/// Interfaces that a fault names.
+const NAMED: usize = 3;
+
+pub(super) struct Multicast {
+    target: SocketAddr,
+    wanted: InterfaceSelection,
+    /// Whether the fault of one interface doesn't matter while another one works.
+    is_lenient: bool,
+    /// Whether the system delivers packets of joined groups to our socket.
+    hears: bool,
+    /// The most important first.
+    memberships: Vec<Membership>,
+    /// Names of interfaces to which the route has led.
+    remembered: Vec<String>,
+    /// Why the last scan failed, or the interfaces that it didn't find.
+    missing: Vec<Fault>,
+    /// When packets were last dropped unread.
+    overrun_at: Time,
+}
+
+/// Joining and leaving.
+impl Multicast {
+    pub(super) fn new(config: &NetworkConfig, hears: bool) -> Self {
+        Self {
+            target: config.target(),
+            wanted: config.multicast_if.clone(),
+            is_lenient: !config.warn_interfaces,
+            hears,
+            memberships: Vec::new(),
+            remembered: Vec::new(),
+            missing: Vec::new(),
+            overrun_at: Time::ZERO,
+        }
+    }
+
+    /// There is a new socket, which has joined nothing.
+    pub(super) fn restart(&mut self) {
+        self.memberships.clear();
+    }
+
+    /// Returns the interfaces to join on, and notes those that are missing. `named` is the address in our name.
+    pub(super) fn choose(&mut self, scan: &Scan, named: Option<IpAddr>) -> Vec<InterfaceAddress> {
+        let (found, routed) = (scan.addresses(), scan.routed());
+        let chosen =
+            choose(&self.wanted, self.target.ip(), found, routed, named, &mut self.remembered);
+        self.missing = chosen.missing;
+        chosen.interfaces
+    }
+
+    /// Like [`choose`](Self::choose) after a scan that failed. What an `earlier` one found is the better guess.
+    pub(super) fn guess(
+        &mut self,
+        fault: Fault,
+        earlier: &Scan,
+        network: &mut impl Network,
+    ) -> Vec<InterfaceAddress> {
+        self.missing = vec![fault];
+        if earlier.addresses().is_empty() || self.memberships.is_empty() {
+            return choose_blindly(&self.wanted, self.target.ip(), network);
+        }
+        self.memberships.iter().map(|membership| membership.interface().clone()).collect()
+    }
+
+    /// Keeps the memberships on these interfaces, and leaves all others.
+    pub(super) fn keep_only(
+        &mut self,
+        chosen: Vec<InterfaceAddress>,
+        network: &mut impl Network,
+        outbox: &mut Outbox,
+    ) {
+        let mut old = std::mem::take(&mut self.memberships);
+        for interface in chosen {
+            let membership = match old.iter().position(|old| *old.interface() == interface) {
+                Some(place) => old.swap_remove(place),
+                None => Membership::new(self.target.ip(), interface),
+            };
+            self.memberships.push(membership);
+        }
+        for mut membership in old {
+            outbox.events.extend(membership.leave(network));
+        }
+    }
+
+    /// Joins wherever we aren't a member yet. `routed` is the index of the interface with the route.
+    pub(super) fn join_all(
+        &mut self,
+        now: Time,
+        routed: Option<u32>,
+        network: &mut impl Network,
+        outbox: &mut Outbox,
+    ) {
+        let mut rest = self.memberships.as_mut_slice();
+        while let [membership, lesser @ ..] = rest {
+            if !membership.is_joined() {
+                outbox.events.extend(membership.join(now, network));
+                // While the route's interface was down, another one may have taken the last membership.
+                if membership.limit_error().is_some()
+                    && Some(membership.interface().index) == routed
+                    && let Some(least) = lesser.iter_mut().rfind(|other| other.is_joined())
+                {
+                    outbox.events.extend(least.leave(network));
+                    outbox.events.extend(membership.join(now, network));
+                }
+                outbox.wants_burst |= membership.is_joined();
+            }
+            rest = lesser;
+        }
+    }
+
+    /// Joins again where our own heartbeats don't return, or connected peers are `overdue`. Returns whether that failed.
+    pub(super) fn heal(
+        &mut self,
+        now: Time,
+        overdue: Duration,
+        is_connected: impl Fn(&NodeName) -> bool,
+        network: &mut impl Network,
+        outbox: &mut Outbox,
+    ) -> bool {
+        let silent_since = (self.overrun_at + overdue <= now).then(|| now.before(overdue));
+        let mut has_failed = false;
+        for membership in &mut self.memberships {
+            let Some(symptom) = membership.symptom(now, silent_since, &is_connected) else {
+                continue;
+            };
+            match symptom {
+                // A burst soon shows whether it helped.
+                Symptom::Deaf => outbox.wants_burst = true,
+                Symptom::PeersSilent => {
+                    let interface = membership.interface().clone();
+                    outbox.events.push(Event::PeersSilent(self.target.ip(), interface));
+                }
+            }
+            outbox.events.extend(membership.rejoin(now, network, symptom));
+            has_failed |= !membership.is_joined();
+        }
+        has_failed
+    }
+}
+
+/// What is sent and heard.
+impl Multicast {
+    pub(super) fn sent(&mut self, by: &InterfaceAddress, result: Sent, outbox: &mut Outbox) {
+        let Some(membership) = self.memberships.iter_mut().find(|it| it.interface() == by) else {
+            return;
+        };
+        // A burst soon shows whether we are deaf.
+        if result.is_ok() && self.hears && membership.has_missed_one() {
+            outbox.wants_burst = true;
+        }
+        membership.sent(result);
+    }
+
+    /// Our own heartbeat returned.
+    pub(super) fn returned(&mut self, now: Time, meta: &RecvMeta, scan: &Scan) {
+        for membership in self.received_by(meta, scan) {
+            membership.returned(now);
+        }
+    }
+
+    /// The multicast of another node was heard.
+    pub(super) fn heard(&mut self, now: Time, meta: &RecvMeta, scan: &Scan, peer: Standing<'_>) {
+        // Nodes of this host are heard whatever the network does.
+        if scan.has_address(meta.source.ip()) {
+            return;
+        }
+        for membership in self.received_by(meta, scan) {
+            membership.heard(now, peer.node, peer.is_connected);
+        }
+    }
+
+    /// Packets were dropped unread, and any heartbeat may have been among them.
+    pub(super) fn overrun(&mut self, now: Time) {
+        self.overrun_at = now;
+        for membership in &mut self.memberships {
+            membership.reset_unreturned();
+        }
+    }
+
+    /// The memberships by which this packet may have come.
+    fn received_by(
+        &mut self,
+        meta: &RecvMeta,
+        scan: &Scan,
+    ) -> impl Iterator<Item = &mut Membership> {
+        let index = meta.interface.or_else(|| scan.interface_towards(meta.source.ip()));
+        self.memberships.iter_mut().filter(move |membership| membership.may_receive_on(index))
+    }
+}
+
+/// The state of the memberships.
+impl Multicast {
+    pub(super) fn memberships(&self) -> &[Membership] {
+        &self.memberships
+    }
+
+    /// What is wrong now. `has_detour` says whether peers are reached by the fallback.
+    pub(super) fn faults(&self, has_detour: bool) -> Vec<Fault> {
+        let mut faults = self.missing.clone();
+        let has_a_way = has_detour || self.memberships.iter().any(Membership::works);
+        if self.is_lenient && has_a_way {
+            return faults;
+        }
+        for membership in &self.memberships {
+            faults.extend(membership.faults(self.target));
+        }
+        faults.extend(self.limit_fault());
+        faults
+    }
+
+    /// The chosen interfaces, and those that are missing.
+    pub(super) fn status(&self, now: Time) -> Vec<MembershipStatus> {
+        let chosen = self.memberships.iter().map(|membership| {
+            let mut faults = membership.faults(self.target);
+            if membership.limit_error().is_some() {
+                faults.extend(self.limit_fault());
+            }
+            MembershipStatus { faults, ..membership.status(now) }
+        });
+        chosen.chain(self.missing.iter().filter_map(missing_status)).collect()
+    }
+
+    fn limit_fault(&self) -> Option<Fault> {
+        let error = self.memberships.iter().find_map(Membership::limit_error)?.clone();
+        let beyond = self.memberships.iter().filter(|it| it.limit_error().is_some());
+        let some = beyond.clone().take(NAMED).map(|it| it.interface().clone()).collect();
+        Some(Fault::JoinLimit {
+            group: self.target.ip(),
+            missing: beyond.count(),
+            of: self.memberships.len(),
+            some,
+            error,
+        })
+    }
+}
+
+fn missing_status(fault: &Fault) -> Option<MembershipStatus> {
+    let Fault::InterfaceMissing { wanted, .. } = fault else { return None };
+    let mut status = MembershipStatus { faults: vec![fault.clone()], ..Default::default() };
+    match wanted {
+        InterfaceSelector::Name(name) => status.name = Some(name.clone()),
+        InterfaceSelector::Address(address) => status.address = Some(*address),
+    }
+    Some(status)
+}
