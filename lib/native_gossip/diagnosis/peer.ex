@@ -56,7 +56,7 @@ defmodule NativeGossip.Peer do
     * `:waiting`: waiting for its turn, or for the peer to connect first
     * `:backing_off`: attempts failed, and the next one comes in `until_ms` at the earliest
     * `:leaving`: it said goodbye and is still connected
-    * `:left`: it said goodbye and is disconnected. After half a minute, it is `:down`
+    * `:left`: it said goodbye and is disconnected
     * `:down`: disconnected until its next heartbeat
   """
   @type state ::

@@ -5,11 +5,14 @@ use native_gossip_core::{
     packet::{self, Keyring},
 };
 
+use native_gossip_core::Report;
+
 use crate::simulation::{
     Cluster, PORT, Plan,
     host::{ETH0, ETH1},
     machine::{Machine, at, ip, name},
     millis, required, secs, settle,
+    subnet::{ALL, Filter, Subnet},
 };
 
 fn children(size: usize, config: &Config) -> Cluster {
@@ -175,4 +178,29 @@ fn ten_thousand_nodes_without_multicast_send_200_heartbeats_a_second_and_no_unic
     let rate = (sent.len() * NODES) as f64 / 3300.0;
     println!("{rate:.0} broadcasts a second");
     assert!((160.0..240.0).contains(&rate), "{rate} broadcasts a second");
+}
+
+/// Switches that snoop IGMP without a querier pass no multicast to each other.
+#[test]
+fn a_partition_heals_between_two_switches_that_pass_only_broadcast() {
+    const SAME_SWITCH: Filter = |one, other| (one <= 2) == (other <= 2);
+    for outage in [20, 70] {
+        let mut lan = Subnet { multicast: SAME_SWITCH, ..Subnet::new() };
+        for host in 1..=4 {
+            lan.start(host, &format!("app@host{host}"));
+            lan.pass(secs(1));
+        }
+        lan.pass(secs(120));
+        assert_eq!(lan.connected.len(), 12, "they have met");
+
+        (lan.broadcast, lan.tcp) = (SAME_SWITCH, SAME_SWITCH);
+        lan.pass(secs(outage));
+        for (one, other) in [(0, 2), (0, 3), (1, 2), (1, 3)] {
+            lan.report(one, lan.members[other].name.clone(), Report::TimedOut);
+            lan.report(other, lan.members[one].name.clone(), Report::TimedOut);
+        }
+        (lan.broadcast, lan.tcp) = (ALL, ALL);
+        lan.pass(secs(1));
+        assert_eq!(lan.connected.len(), 12, "after an outage of {outage} s");
+    }
 }

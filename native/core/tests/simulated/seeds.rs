@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use native_gossip_core::{Config, Refusal, Report, status::PeerState};
+use native_gossip_core::{Config, Received, Refusal, Report, status::PeerState};
 
 use crate::simulation::{
     Cluster, PORT, address,
@@ -160,4 +160,21 @@ fn each_heartbeat_goes_to_256_seeds_within_two_seconds() {
         seconds[0] + seconds[1] >= 256 && seconds.iter().all(|sent| *sent <= 125 + 32),
         "{seconds:?}"
     );
+}
+
+/// A seed may be this host's public address.
+#[test]
+fn a_plain_heartbeat_that_nat_returns_is_ours_and_one_of_a_twin_is_not() {
+    let seed = SocketAddr::new(ip("203.0.113.1"), PORT);
+    let [ours, twins] = ["me@here", "twin@there"].map(|own| {
+        let mut machine = Machine::new(own, Config::default(), &[(2, "10.0.0.1")]);
+        machine.node.set_identity(at(secs(0)), Some(name("me@here")));
+        machine.node.set_seeds(at(secs(0)), vec![seed]);
+        let packet = machine.next_packet(|packet| packet.to == seed);
+        (machine, packet)
+    });
+    let (mut me, packet) = ours;
+    let mut hear = |packet| me.hear("203.0.113.1", ip("10.0.0.1"), packet);
+    assert_eq!(hear(&packet), Some(Received::Own));
+    assert_eq!(hear(&twins.1), Some(Received::Refused(Refusal::Twin)));
 }

@@ -188,10 +188,10 @@ impl Pace {
         self.gap.cap(longest.max(self.search_gap()));
     }
 
-    /// Begins a search. If it `is_urgent`, the first heartbeat is early, unless all nodes together would exceed the budget.
-    pub fn lost(&mut self, now: Time, is_urgent: bool, rng: &mut impl Rng) {
+    /// Begins a search. Its first heartbeat is early, unless all nodes together would exceed the budget.
+    pub fn lost(&mut self, now: Time, rng: &mut impl Rng) {
         self.search(now, Duration::ZERO);
-        if is_urgent && self.slot() <= Duration::from_secs(1) {
+        if self.slot() <= Duration::from_secs(1) {
             self.answer(now, rng);
         }
     }

@@ -10,9 +10,11 @@
 //! | 6 | `Up` | `Turn` | `Up`, with no recheck before the next report |
 //! | 7 | any | `Connected` | `Up` |
 //! | 8 | any | `Unreachable` | `Idle` |
-//! | 9 | any but `Idle` | `Ended`, since this host has moved | `Queued`, as in row 1 |
-//! | 10 | any | `Ended` | `Idle` |
-//! | 11 | any | anything else | the same |
+//! | 9 | `Up` | `Restarted` | `Up`, in doubt |
+//! | 10 | `Up`, in doubt | `Ended`, since the connection closed | `Queued`, as in row 1 |
+//! | 11 | any but `Idle` | `Ended`, since this host has moved | `Queued`, as in row 1 |
+//! | 12 | any | `Ended` | `Idle` |
+//! | 13 | any | anything else | the same |
 //!
 //! Only users with their own `connect` or `list_nodes` need rechecks: those may drop a peer without a report.
 
@@ -31,12 +33,17 @@ pub(super) enum State {
     Idle,
     Queued(Turn),
     Dialling,
-    Up {
-        since: Time,
-        /// Whether the end of the connection will be reported.
-        is_watched: bool,
-        recheck: Recheck,
-    },
+    Up(Up),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Up {
+    since: Time,
+    /// Whether the end of the connection will be reported.
+    is_watched: bool,
+    /// The peer has restarted, so its host may have rebooted and forgotten the connection.
+    is_doubted: bool,
+    recheck: Recheck,
 }
 
 /// When a connected peer is announced again.
@@ -75,11 +82,12 @@ pub(super) enum Input {
     Ended(DisconnectReason),
 }
 
-/// What an input has changed for the user.
+/// What an input has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     Began,
     Failed,
+    Doubted,
     Ended(DisconnectReason),
 }
 
@@ -104,7 +112,11 @@ impl Connection {
     fn record(&mut self, now: Time, input: Input) -> Option<Change> {
         match input {
             Input::Heard { .. } | Input::Hurry | Input::Turn => None,
-            Input::Restarted | Input::Goodbye => {
+            Input::Restarted => {
+                self.forget_failures();
+                self.is_up().then_some(Change::Doubted)
+            }
+            Input::Goodbye => {
                 self.forget_failures();
                 None
             }
@@ -127,16 +139,15 @@ impl Connection {
     }
 
     fn next_state(&self, now: Time, input: Input) -> State {
-        use State::{Dialling, Idle, Queued, Up};
+        use DisconnectReason::{Closed, Moved};
+        use State::{Dialling, Idle, Queued};
 
         match (self.state, input) {
             // Row 1.
             (Idle, Input::Heard { head_start }) => self.queued(now, head_start),
             // Row 2.
-            (Up { since, is_watched, recheck: Recheck::After(at) }, Input::Heard { .. })
-                if at <= now =>
-            {
-                Up { since, is_watched, recheck: Recheck::Queued(at) }
+            (State::Up(up), Input::Heard { .. }) => {
+                State::Up(Up { recheck: up.recheck.queue_if_due(now), ..up })
             }
             // Row 3.
             (Queued(_), Input::Restarted | Input::Goodbye) => Idle,
@@ -145,22 +156,24 @@ impl Connection {
             // Row 5.
             (Queued(_), Input::Turn) => Dialling,
             // Row 6.
-            (Up { since, is_watched, .. }, Input::Turn) => {
-                Up { since, is_watched, recheck: Recheck::Never }
-            }
+            (State::Up(up), Input::Turn) => State::Up(Up { recheck: Recheck::Never, ..up }),
             // Row 7.
             (_, Input::Connected { is_watched, recheck }) => {
-                Up { since: self.up_since().unwrap_or(now), is_watched, recheck }
+                let since = self.up().map_or(now, |up| up.since);
+                State::Up(Up { since, is_watched, is_doubted: false, recheck })
             }
             // Row 8.
             (_, Input::Unreachable) => Idle,
-            // Row 9. We know where the peer is, so there is no need to hear it first.
-            (Queued(_) | Dialling | Up { .. }, Input::Ended(DisconnectReason::Moved)) => {
+            // Row 9.
+            (State::Up(up), Input::Restarted) => State::Up(Up { is_doubted: true, ..up }),
+            // Rows 10 and 11. We know where the peer is, so there is no need to hear it first.
+            (State::Up(Up { is_doubted: true, .. }), Input::Ended(Closed))
+            | (Queued(_) | Dialling | State::Up(_), Input::Ended(Moved)) => {
                 self.queued(now, Duration::ZERO)
             }
-            // Row 10.
+            // Row 12.
             (_, Input::Ended(_)) => Idle,
-            // Row 11.
+            // Row 13.
             (state, _) => state,
         }
     }
@@ -208,7 +221,9 @@ impl Connection {
     pub(super) fn turn(&self) -> Option<Turn> {
         match self.state {
             State::Queued(turn) => Some(turn),
-            State::Up { recheck: Recheck::Queued(at), .. } => Some(Turn { at, is_retry: false }),
+            State::Up(Up { recheck: Recheck::Queued(at), .. }) => {
+                Some(Turn { at, is_retry: false })
+            }
             _ => None,
         }
     }
@@ -218,17 +233,17 @@ impl Connection {
     }
 
     pub(super) fn is_up(&self) -> bool {
-        matches!(self.state, State::Up { .. })
+        self.up().is_some()
     }
 
     /// Whether it is up, and its end may never be reported.
     pub(super) fn is_unwatched(&self) -> bool {
-        matches!(self.state, State::Up { is_watched: false, .. })
+        self.up().is_some_and(|up| !up.is_watched)
     }
 
     /// Whether it is up, and a heartbeat can't change that.
     pub(super) fn is_settled(&self) -> bool {
-        matches!(self.state, State::Up { recheck: Recheck::Never, .. })
+        self.up().is_some_and(|up| up.recheck == Recheck::Never)
     }
 
     /// What is wrong now, and since when. `heard_at` is the time of the peer's last heartbeat.
@@ -236,15 +251,24 @@ impl Connection {
         self.failures.problem(heard_at, self.up_for(now))
     }
 
-    fn up_since(&self) -> Option<Time> {
+    fn up(&self) -> Option<Up> {
         match self.state {
-            State::Up { since, .. } => Some(since),
+            State::Up(up) => Some(up),
             _ => None,
         }
     }
 
     fn up_for(&self, now: Time) -> Duration {
-        self.up_since().map_or(Duration::ZERO, |since| now - since)
+        self.up().map_or(Duration::ZERO, |up| now - up.since)
+    }
+}
+
+impl Recheck {
+    fn queue_if_due(self, now: Time) -> Self {
+        match self {
+            Self::After(at) if at <= now => Self::Queued(at),
+            other => other,
+        }
     }
 }
 

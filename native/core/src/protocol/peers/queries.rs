@@ -15,6 +15,11 @@ impl Peers {
         self.connected
     }
 
+    /// Whether this node has any connection, even to a node that it hasn't heard.
+    pub(crate) fn has_connections(&self) -> bool {
+        self.connected > 0 || !self.unheard.is_empty()
+    }
+
     /// Peers heard lately.
     pub(crate) fn alive(&self) -> usize {
         self.alive
@@ -66,8 +71,12 @@ impl Peers {
         self.table.get(node).is_some_and(|peer| peer.connection().is_up())
     }
 
-    pub(crate) fn is_missed(&self, node: &NodeName) -> bool {
-        self.table.get(node).is_some_and(|peer| peer.connection().lost_at().is_some())
+    /// Whether a peer was lost without a goodbye, or is connected but overdue.
+    pub(crate) fn misses_any(&self, now: Time, silence: Silence) -> bool {
+        self.table.values().any(|peer| {
+            let is_overdue = peer.is_expected() && peer.unheard_for(now) > silence.overdue;
+            is_overdue || peer.connection().lost_at().is_some()
+        })
     }
 
     /// What we know about the sender of a heartbeat that was just [noted](Self::note).

@@ -19,7 +19,7 @@ use self::{
 use crate::{
     model::{
         Channel, Component, Event, Fault, InterfaceAddress, InterfaceNews, Network, NetworkConfig,
-        NodeName, RecvMeta, Sent, Silence, Standing, status::MembershipStatus,
+        NodeName, Occasion, RecvMeta, Sent, Standing, status::MembershipStatus,
     },
     util::Time,
 };
@@ -117,7 +117,9 @@ impl Lan {
         }
         self.rescan(now, network);
         self.follow_moves(now);
-        let is_calm = news != InterfaceNews::Unknown && self.faults(false).is_empty();
+        let is_calm = news != InterfaceNews::Unknown
+            && self.faults(false).is_empty()
+            && !self.moves.is_undecided(now);
         self.scan_at = now + if is_calm { RARE_SCAN_INTERVAL } else { SCAN_INTERVAL };
     }
 
@@ -273,11 +275,13 @@ impl Lan {
         joined.map(Membership::interface)
     }
 
-    /// The broadcast addresses of the chosen interfaces on which no other host's multicast is heard.
-    pub(super) fn unheard_subnets(&self, now: Time, silence: Silence) -> Vec<IpAddr> {
+    /// The broadcast addresses of the chosen interfaces on which no other host's multicast is heard. While a peer is
+    /// missed, those of all: it may be behind a switch that only passes broadcast.
+    pub(super) fn fallbacks(&self, now: Time, occasion: Occasion) -> Vec<IpAddr> {
+        let overdue = occasion.silence.overdue;
         self.memberships()
             .iter()
-            .filter(|membership| !membership.hears_others(now, silence.overdue))
+            .filter(|membership| occasion.misses_peer || !membership.hears_others(now, overdue))
             .filter_map(|membership| self.scan.broadcast_for(membership.interface().address))
             .collect()
     }

@@ -66,6 +66,8 @@ fn a_lost_peer_is_only_dialled_without_a_heartbeat_if_we_know_where_it_is() {
     assert_eq!(after(&[CONNECTED, CLOSED]).turn(), None);
     let moved = after(&[CONNECTED, Input::Ended(DisconnectReason::Moved)]);
     assert_eq!(moved.turn().map(|turn| turn.at), Some(millis(1000)));
+    let rebooted = after(&[CONNECTED, Input::Restarted, CLOSED]);
+    assert_eq!(rebooted.turn(), moved.turn());
 }
 
 #[test]

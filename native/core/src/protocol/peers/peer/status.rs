@@ -52,9 +52,9 @@ impl Peer {
     pub(crate) fn public_state(&self, now: Time) -> PeerState {
         let failures = self.connection.failures();
         match self.connection.state() {
-            State::Up { .. } if self.is_leaving() => PeerState::Leaving,
+            State::Up(_) if self.is_leaving() => PeerState::Leaving,
             _ if self.is_leaving() => PeerState::Left,
-            State::Up { .. } => PeerState::Connected,
+            State::Up(_) => PeerState::Connected,
             State::Dialling => PeerState::Announced,
             _ if failures.is_unreachable() || failures.is_flapping() => PeerState::BackingOff {
                 remaining: failures.retry_at() - now,

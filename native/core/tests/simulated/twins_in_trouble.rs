@@ -1,0 +1,151 @@
+//! Twins on a network that delays or loses packets, and nodes that only look like twins.
+
+use native_gossip_core::{Event, Report};
+
+use crate::simulation::{
+    Cluster, GROUP, Plan,
+    host::ETH0,
+    machine::{Machine, at, name},
+    millis, required, secs, settle,
+    subnet::Subnet,
+};
+
+const OLD: usize = 0;
+
+/// A settled cluster whose last `twins` nodes have the name of the first, and haven't started yet.
+fn prepare(cluster: Cluster, twins: usize, seed: u64) -> Cluster {
+    let mut cluster = settle(cluster, seed);
+    let size = cluster.beams.len();
+    (size - twins..size).for_each(|n| cluster.leave(n));
+    cluster.pass(secs(130));
+    (size - twins..size).for_each(|n| cluster.beams[n].name = cluster.beams[OLD].name.clone());
+    cluster.forget();
+    cluster
+}
+
+fn prepared(size: usize, twins: usize, seed: u64) -> Cluster {
+    prepare(Cluster::new(size, &required(), seed), twins, seed)
+}
+
+/// In how many of these runs a twin was pushed out.
+fn runs_with_a_push(runs: u64, run: impl Fn(u64) -> Cluster) -> usize {
+    (0..runs).filter(|seed| run(*seed).pushed_out > 0).count()
+}
+
+/// Two developers in one office run the same project.
+#[test]
+fn names_of_the_loopback_have_no_twins() {
+    let mut office = Subnet { tcp: |one, other| one == other, ..Subnet::new() };
+    for host in [1, 2] {
+        office.start(host, "a@127.0.0.1");
+        office.start(host, "b@127.0.0.1");
+        office.pass(secs(120));
+    }
+    let connected: Vec<_> = office.connected.iter().map(|(n, _)| *n).collect();
+    assert_eq!(connected, [0, 1, 2, 3], "the nodes that have a connection");
+    for member in &mut office.members {
+        let mut events = member.machine.node.take_events();
+        events.retain(|it| matches!(it, Event::NameShared(_) | Event::PacketsRefused { .. }));
+        assert_eq!(events, []);
+    }
+}
+
+#[test]
+fn a_peer_that_connects_ends_the_hold_even_if_it_was_not_heard_yet() {
+    for connects_first in [true, false] {
+        let mut older = Machine::new("older@there", required(), &[(2, "10.0.0.2")]);
+        older.pass(secs(10));
+        let heartbeat = older.next_heartbeat();
+        let mut me = Machine::new("other@name", required(), &[(2, "10.0.0.1")]);
+        me.now = older.now;
+        me.node.set_identity(at(me.now), Some(name("me@here")));
+        let connect =
+            |me: &mut Machine| me.node.report(at(me.now), &name("quick@peer"), Report::Watched);
+
+        if connects_first {
+            connect(&mut me);
+        }
+        me.hear("10.0.0.2", GROUP, &heartbeat);
+        if !connects_first {
+            connect(&mut me);
+        }
+        // The older node has 500 ms to dial first, and the hold would last 750.
+        me.pass(millis(500));
+        assert_eq!(me.node.next_announcement(at(me.now)), Some(name("older@there")));
+    }
+}
+
+/// Linux reports a new member to the switch from a timer, some jiffies after the join.
+#[test]
+fn the_newer_twin_stays_out_if_the_switch_learns_of_it_late() {
+    let pushed = runs_with_a_push(20, |seed| {
+        let mut cluster = prepared(5, 1, seed);
+        cluster.hosts[4].interfaces[ETH0].gets_no_multicast = true;
+        cluster.start(4, &required());
+        cluster.pass(millis(10 + 20 * seed));
+        cluster.hosts[4].interfaces[ETH0].gets_no_multicast = false;
+        cluster.pass(secs(5));
+        cluster
+    });
+    assert_eq!(pushed, 0, "of 20");
+}
+
+#[test]
+fn the_newer_twin_stays_out_if_it_starts_on_a_lossy_network() {
+    let pushed = runs_with_a_push(100, |seed| {
+        let mut cluster = prepared(5, 1, seed);
+        cluster.loss = 0.05;
+        cluster.start(4, &required());
+        cluster.pass(secs(5));
+        cluster
+    });
+    assert_eq!(pushed, 0, "of 100");
+}
+
+#[test]
+fn the_newer_twins_stay_out_if_thirty_nodes_are_replaced_at_once() {
+    const SIZE: usize = 30;
+    let mut cluster = Cluster::new(2 * SIZE, &required(), 1);
+    (SIZE..2 * SIZE).for_each(|n| cluster.stop(n));
+    cluster.pass(secs(60));
+    for n in 0..SIZE {
+        cluster.beams[SIZE + n].name = cluster.beams[n].name.clone();
+        cluster.start(SIZE + n, &required());
+        cluster.pass(millis(30));
+    }
+    cluster.pass(secs(5));
+    assert_eq!(cluster.pushed_out, 0);
+}
+
+#[test]
+fn twins_that_do_not_hear_each_other_push_less_often_than_heartbeats_come() {
+    let lans = [vec![0], vec![0, 1], vec![0, 1], vec![0, 1], vec![1]];
+    let plans = lans.map(|lans| Plan { lans, ..Plan::child() });
+    let mut cluster = Cluster::on(plans.into(), &required(), 1);
+    cluster.stop(4);
+    cluster.pass(secs(60));
+    cluster.beams[4].name = cluster.beams[OLD].name.clone();
+    cluster.start(4, &required());
+    cluster.pass(secs(60));
+    // At each of three peers, once for each of 24 heartbeats of two twins.
+    assert!(cluster.pushed_out <= 3 * 24 * 2, "{} in a minute", cluster.pushed_out);
+}
+
+#[test]
+fn one_peer_that_misses_the_older_twin_does_not_make_it_lose_the_others() {
+    let pushed = runs_with_a_push(10, |seed| {
+        let plans = [0, 0, 0, 0, 1].map(|n| Plan { lans: Vec::from_iter(0..=n), ..Plan::child() });
+        let mut cluster = prepare(Cluster::on(plans.into(), &required(), seed), 1, seed);
+        cluster.start(4, &required());
+        cluster.pass(secs(10));
+        // Now it only shares a network with the newer twin.
+        cluster.hosts[3].interfaces[ETH0].lan = Some(1);
+        cluster.connected.retain(|pair| ![(OLD, 3), (3, OLD)].contains(pair));
+        cluster.report(OLD, 3, Report::TimedOut);
+        cluster.report(3, OLD, Report::TimedOut);
+        cluster.loss = 0.02;
+        cluster.pass(secs(60));
+        cluster
+    });
+    assert_eq!(pushed, 0, "of 10");
+}
