@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, ops::Range, time::Duration};
 
-use super::{Peer, Peers};
+use super::Peers;
 use crate::{
     model::{Loss, NodeName, Silence, Standing},
     packet::Heartbeat,
@@ -49,7 +49,7 @@ impl Peers {
     ) -> impl Iterator<Item = u64> {
         let connected = self.table.values().filter(|peer| peer.connection().is_up());
         let unheard = connected.filter(move |peer| time.contains(&peer.unheard_for(now)));
-        unheard.filter_map(Peer::incarnation)
+        unheard.filter_map(|peer| peer.incarnation())
     }
 
     /// Returns the name without allocating, and which of its heartbeats came.
@@ -64,7 +64,7 @@ impl Peers {
 
     /// Whether this peer is connected and should be heard.
     pub(crate) fn is_expected(&self, node: &NodeName) -> bool {
-        self.table.get(node).is_some_and(Peer::is_expected)
+        self.table.get(node).is_some_and(|peer| peer.is_expected())
     }
 
     pub(crate) fn is_up(&self, node: &NodeName) -> bool {
