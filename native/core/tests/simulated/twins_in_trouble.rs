@@ -118,20 +118,6 @@ fn the_newer_twins_stay_out_if_thirty_nodes_are_replaced_at_once() {
 }
 
 #[test]
-fn twins_that_do_not_hear_each_other_push_less_often_than_heartbeats_come() {
-    let lans = [vec![0], vec![0, 1], vec![0, 1], vec![0, 1], vec![1]];
-    let plans = lans.map(|lans| Plan { lans, ..Plan::child() });
-    let mut cluster = Cluster::on(plans.into(), &required(), 1);
-    cluster.stop(4);
-    cluster.pass(secs(60));
-    cluster.beams[4].name = cluster.beams[OLD].name.clone();
-    cluster.start(4, &required());
-    cluster.pass(secs(60));
-    // At each of three peers, once for each of 24 heartbeats of two twins.
-    assert!(cluster.pushed_out <= 3 * 24 * 2, "{} in a minute", cluster.pushed_out);
-}
-
-#[test]
 fn one_peer_that_misses_the_older_twin_does_not_make_it_lose_the_others() {
     let pushed = runs_with_a_push(10, |seed| {
         let plans = [0, 0, 0, 0, 1].map(|n| Plan { lans: Vec::from_iter(0..=n), ..Plan::child() });

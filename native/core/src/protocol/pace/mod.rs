@@ -156,6 +156,13 @@ impl Pace {
         self.request_early(now, 1, Duration::ZERO);
     }
 
+    /// A search begins. Its first heartbeat is early, unless all nodes together would exceed the budget.
+    pub fn announce_loss(&mut self, now: Time, rng: &mut impl Rng) {
+        if self.slot() <= Duration::from_secs(1) {
+            self.answer(now, rng);
+        }
+    }
+
     fn request_early(&mut self, now: Time, heartbeats: u8, spread: Duration) {
         let at = self.early.allowed_at(now, self.slot()) + spread;
         self.early.request(at, heartbeats);
@@ -186,14 +193,6 @@ impl Pace {
     /// Ends the present gap after this time at the latest, if the cluster's budget allows.
     pub(crate) fn limit_gap(&mut self, longest: Duration) {
         self.gap.cap(longest.max(self.search_gap()));
-    }
-
-    /// Begins a search. Its first heartbeat is early, unless all nodes together would exceed the budget.
-    pub fn lost(&mut self, now: Time, rng: &mut impl Rng) {
-        self.search(now, Duration::ZERO);
-        if self.slot() <= Duration::from_secs(1) {
-            self.answer(now, rng);
-        }
     }
 }
 
