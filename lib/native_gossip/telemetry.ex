@@ -38,6 +38,7 @@ defmodule NativeGossip.Telemetry do
   | `packets`, `alone` | packets refused for this cause since the last event, and whether this node has no peer |
   | `source`, `target` | `{address, port}`. Addresses are `:inet` tuples |
   | `interface` | for packets, its name or nil. Otherwise a map with `name`, `index` and `address` |
+  | `address` of a connection | its other end, if the peer's heartbeats come from elsewhere |
   | `heartbeat_form` | `:sealed`, `:signed` or `:plain` |
   | `taken`, `lost` | heartbeats received and missed so far; nil if the node doesn't sign |
   | `probe` | a `NativeGossip.Probe.Result` |

@@ -4,7 +4,7 @@ defmodule NativeGossip.Status.AskTest do
 
   alias NativeGossip.Dev.{Await, Inside}
   alias NativeGossip.Test.Topology
-  alias NativeGossip.Topology.Directory
+  alias NativeGossip.Topology.{Directory, Entry}
 
   @doc false
   def ask_in_handler(_event, _measurements, %{topology: topology}, test),
@@ -28,7 +28,10 @@ defmodule NativeGossip.Status.AskTest do
         native = NativeGossip.Native.open(options, nil)
         loop = spawn_link(fn -> Process.sleep(:infinity) end)
 
-        :unserved |> Directory.register(native, options, []) |> Directory.put(:loop, loop)
+        %Cluster.Strategy.State{topology: :unserved}
+        |> Directory.register(native, options, [])
+        |> Entry.put_process(:loop, loop)
+
         send(test, {:loop, loop})
         Process.sleep(:infinity)
       end)

@@ -32,8 +32,7 @@ defmodule NativeGossip.Network.CandidatesTest do
   end
 
   defp dialled(beam, peer) do
-    {address, _port} = Beam.call(beam, NativeGossip.Topology.Distribution, :peer, [peer.name])
-    address
+    Beam.call(beam, NativeGossip.Topology.Distribution, :remote_address, [peer.name])
   end
 
   test "the address of the name goes first", context do

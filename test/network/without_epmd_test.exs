@@ -42,7 +42,7 @@ defmodule NativeGossip.Network.WithoutEpmdTest do
 
       {:ok, _} = Beam.call(other, :net_kernel, :start, [[:app@room2, :shortnames]])
       Mesh.await([one, other])
-      assert {_, ^port} = Beam.call(one, NativeGossip.Topology.Distribution, :peer, [:app@room2])
+      assert %{peer: {_, ^port}} = Beam.call(one, NativeGossip.Otp, :connection, [:app@room2])
       :ok = Beam.call(other, Node, :stop, [])
       Mesh.await_none([one])
     end

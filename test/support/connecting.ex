@@ -12,8 +12,13 @@ defmodule NativeGossip.Test.Connecting do
     connect = {:net_kernel, :connect_node, []}
     list_nodes = {:erlang, :nodes, [:connected]}
     state = %State{topology: :lan, config: [], connect: connect, list_nodes: list_nodes}
-    {:error, _} = Beam.call(beam, Connector, :attempt, [state, other.name])
+    {:error, _} = Beam.call(beam, Connector, :attempt, [state, other.name, &__MODULE__.connect/2])
   end
+
+  @doc "What the strategy runs in an attempt."
+  @spec connect(State.t(), node) :: :ok | {:error, term}
+  def connect(state, node),
+    do: Cluster.Strategy.connect_nodes(state.topology, state.connect, state.list_nodes, [node])
 
   @doc "Waits until a probe names this cause."
   @spec await_cause(Beam.t(), Beam.t(), atom) :: atom

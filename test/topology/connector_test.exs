@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.ConnectorTest do
 
   alias Cluster.Strategy.State
   alias NativeGossip.Topology.Connector
-  alias NativeGossip.Test.Topology
+  alias NativeGossip.Test.{Connecting, Topology}
 
   setup do
     # As the strategy does: the tasks are linked.
@@ -24,14 +24,14 @@ defmodule NativeGossip.Topology.ConnectorTest do
   defp ended(connector) do
     receive do
       message ->
-        case Connector.ended(connector, message) do
-          {node, outcome} -> {node, outcome, Connector.forget(connector, node)}
-          nil -> ended(connector)
+        case Connector.handle(connector, message) do
+          {outcome, node} -> {node, outcome, Connector.forget(connector, node)}
+          :ignore -> ended(connector)
         end
     end
   end
 
-  defp start(connector, node), do: Connector.start(connector, node)
+  defp start(connector, node), do: Connector.start(connector, node, &Connecting.connect/2)
 
   defp tasks do
     {:links, links} = Process.info(self(), :links)
@@ -107,7 +107,9 @@ defmodule NativeGossip.Topology.ConnectorTest do
     :telemetry.attach(__MODULE__, [:libcluster, :connect_node, :ok], &__MODULE__.log_event/4, nil)
     on_exit(fn -> :telemetry.detach(__MODULE__) end)
     cluster = %{cluster | connect: {Topology, :tell, [self(), true]}}
-    assert capture_log(fn -> Connector.attempt(cluster, :new@host) end) =~ "handled new@host"
+
+    assert capture_log(fn -> Connector.attempt(cluster, :new@host, &Connecting.connect/2) end) =~
+             "handled new@host"
   end
 
   def connect_aloud(answer, node) do
@@ -147,7 +149,7 @@ defmodule NativeGossip.Topology.ConnectorTest do
     assert_receive {:connect, :a@host, task}
     send(task, {:answer, false})
     assert_receive {:DOWN, _, _, ^task, _} = message
-    assert Connector.ended(connector, message) == nil
+    assert Connector.handle(connector, message) == :ignore
   end
 
   test "an attempt that does not return is killed at its deadline, and the node is unreachable",

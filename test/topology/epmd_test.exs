@@ -15,7 +15,7 @@ defmodule NativeGossip.EpmdTest do
              run(beam, """
              _starts_the_resolver = :inet.getaddr(~c"room9", :inet)
              :sys.suspend(:inet_gethost_native)
-             :sys.suspend(NativeGossip.Topology.Directory.get(hd(NativeGossip.Topology.Directory.all()), :loop))
+             :sys.suspend(NativeGossip.Topology.Entry.process(hd(NativeGossip.Topology.Directory.all()), :loop))
              for n <- 1..16, do: send({:any, :"app@gone\#{n}"}, :hello)
              {:ok, :sys.get_state(:net_kernel, 4_000)}
              """)

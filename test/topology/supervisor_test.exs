@@ -3,7 +3,7 @@ defmodule NativeGossip.Topology.SupervisorTest do
   use NativeGossip.Test.Judge
 
   alias NativeGossip.Dev.Await
-  alias NativeGossip.Topology.Directory
+  alias NativeGossip.Topology.{Directory, Entry}
 
   @probing [connect: {:net_kernel, :connect_node, []}]
 
@@ -33,7 +33,7 @@ defmodule NativeGossip.Topology.SupervisorTest do
 
   test "a helper that dies comes back, and none outlives its strategy", %{port: port} do
     strategy = start(port, [seeds: "localhost"], @probing)
-    loop = Directory.get(Directory.find!(:lan), :loop)
+    loop = Entry.process(Directory.find!(:lan), :loop)
     [_, _, _, _] = killed = helpers(strategy) -- [loop]
     Enum.each(killed, &Process.exit(&1, :kill))
 
@@ -60,7 +60,7 @@ defmodule NativeGossip.Topology.SupervisorTest do
 
   test "a loop that doesn't get to say goodbye doesn't hold up the shutdown", %{port: port} do
     strategy = start(port)
-    :sys.suspend(Directory.get(Directory.find!(:lan), :loop))
+    :sys.suspend(Entry.process(Directory.find!(:lan), :loop))
     assert GenServer.stop(strategy, :shutdown, 4_000) == :ok
   end
 end

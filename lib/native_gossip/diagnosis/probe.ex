@@ -15,7 +15,7 @@ defmodule NativeGossip.Probe do
   `:net_kernel.allow/1`, it also logs a line.
   """
 
-  alias NativeGossip.Finding
+  alias NativeGossip.{Finding, Otp}
   alias NativeGossip.Diagnosis.{Causes, Evidence, Steps, Witness}
   alias NativeGossip.Options.Address
   alias NativeGossip.Output.Words
@@ -166,7 +166,7 @@ defmodule NativeGossip.Probe do
           allowed: allowed(allowed),
           connected: Node.list(:connected),
           carrier: carrier(Distribution.proto_dist()),
-          epmd: Distribution.epmd_module(),
+          epmd: Otp.epmd_module(),
           epmd_port: epmd_port(:init.get_argument(:epmd_port))
         }
 

@@ -6,7 +6,7 @@ defmodule NativeGossip.Diagnosis.Prober do
 
   alias NativeGossip.{Peer, Probe}
   alias NativeGossip.Diagnosis.{Causes, Rules, Snapshot}
-  alias NativeGossip.Topology.{Directory, Reporter, Throttle}
+  alias NativeGossip.Topology.{Entry, Reporter, Throttle}
 
   # Erlang may give its reason with the next attempt, or that attempt may succeed.
   @second_look_ms 5_000
@@ -14,12 +14,12 @@ defmodule NativeGossip.Diagnosis.Prober do
   # Nodes whose pauses between log lines are remembered.
   @max_nodes 1_000
 
-  @spec start_link({Directory.entry(), Cluster.Strategy.State.t()}) :: GenServer.on_start()
-  def start_link(arguments), do: GenServer.start_link(__MODULE__, arguments)
+  @spec start_link(Entry.t()) :: GenServer.on_start()
+  def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
   @impl true
-  def init({entry, cluster}) do
-    Directory.put(entry, :prober, self())
+  def init(%Entry{cluster: cluster} = entry) do
+    Entry.put_process(entry, :prober, self())
     modules = for {module, _, _} <- [cluster.connect, cluster.list_nodes], do: module
     erlang? = Enum.any?(modules, &(&1 in [:net_kernel, :erlang, Node]))
     {:ok, %{entry: entry, erlang?: erlang?, log: %{}}}

@@ -4,11 +4,11 @@ defmodule NativeGossip.Diagnosis.Rules do
   # them to the current state. The core decides which peers have a problem. Its thresholds are repeated here for the
   # facts of other nodes.
 
-  alias NativeGossip.{Finding, Probe, Status}
+  alias NativeGossip.{Finding, Otp, Probe, Status}
   alias NativeGossip.Diagnosis.{Causes, Evidence, Table, Witness}
   alias NativeGossip.Options.Address
   alias NativeGossip.Output.Words
-  alias NativeGossip.Topology.{Distribution, Event}
+  alias NativeGossip.Topology.Event
 
   # See `recent` in pace.rs, and link.rs.
   @silent_intervals 6
@@ -96,8 +96,7 @@ defmodule NativeGossip.Diagnosis.Rules do
     events = Enum.map(status.faults, &{:fault_raised, &1}) ++ refusals(status, facts) ++ warnings
 
     # All connections of a hidden node are hidden.
-    hidden =
-      if facts.hidden != [] and Distribution.hidden?(), do: ["#{node()}"], else: facts.hidden
+    hidden = if facts.hidden != [] and Otp.hidden?(), do: ["#{node()}"], else: facts.hidden
 
     findings =
       Enum.flat_map(events, &List.wrap(of_event(&1))) ++

@@ -4,7 +4,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
 
   alias NativeGossip.{Native, Peer, Status}
   alias NativeGossip.Diagnosis.{Causes, Rules}
-  alias NativeGossip.Topology.{Directory, Event, Loop, NodeWatch}
+  alias NativeGossip.Topology.{Entry, Event, Loop, NodeWatch}
 
   @typedoc "`failing` has the problems of connections by name, each with its `probe`. `peers` is empty unless asked for."
   @type t :: %{
@@ -14,16 +14,15 @@ defmodule NativeGossip.Diagnosis.Snapshot do
           unconnected: non_neg_integer
         }
 
-  @spec take(Directory.entry(), :status | :peers) :: {:ok, t} | {:error, Exception.t()}
+  @spec take(Entry.t(), :status | :peers) :: {:ok, t} | {:error, Exception.t()}
   def take(entry, wanted \\ :status) do
-    of_seeds = Directory.get(entry, :seed_warnings) || []
-    warnings = NodeWatch.warnings(entry) ++ entry.warnings ++ of_seeds
+    warnings = NodeWatch.warnings(entry) ++ entry.warnings ++ Entry.seed_warnings(entry)
 
     with {:ok, facts} <- Loop.ask(entry, &read(&1, wanted)),
          do: {:ok, new(facts, entry.topology, warnings)}
   end
 
-  @spec take!(Directory.entry(), :status | :peers) :: t
+  @spec take!(Entry.t(), :status | :peers) :: t
   def take!(entry, wanted) do
     case take(entry, wanted) do
       {:ok, snapshot} -> snapshot
@@ -35,7 +34,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   @spec read(Native.t(), :status | :peers) :: {map, [map], hidden :: [String.t()]}
   def read(native, wanted) do
     # Hidden nodes that weren't heard are consoles and tools.
-    hidden = for node <- Node.list(:hidden), Native.dialable(native, "#{node}"), do: "#{node}"
+    hidden = for node <- Node.list(:hidden), Native.place(native, "#{node}"), do: "#{node}"
     {Native.status(native), if(wanted == :peers, do: Native.peers(native), else: []), hidden}
   end
 

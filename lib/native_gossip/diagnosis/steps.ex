@@ -4,10 +4,10 @@ defmodule NativeGossip.Diagnosis.Steps do
 
   import Bitwise
 
-  import NativeGossip.Topology.Deadline
+  import NativeGossip.Topology.Deadline, only: [within: 2]
 
   alias NativeGossip.Diagnosis.Evidence
-  alias NativeGossip.Topology.{Candidates, Directory, Distribution}
+  alias NativeGossip.Topology.{Dialler, Directory, Distribution, Route}
 
   # With this node's own name, the other side would end a connection that it has to this node. It makes an atom of the
   # name, so this one never changes.
@@ -24,31 +24,42 @@ defmodule NativeGossip.Diagnosis.Steps do
   @doc "Returns the first obstacle, or `:ok`, and the facts of the probe so far."
   @spec walk(node, here :: map, facts :: map) :: {atom, map}
   def walk(node, %{carrier: {family, _}} = here, facts) do
-    resolver = if Enum.any?(Directory.all(), & &1.options.resolve), do: here.epmd
+    resolver = if Directory.resolving() != [], do: here.epmd
     facts = %{facts | family: family, proto_dist: Distribution.proto_dist(), resolver: resolver}
 
-    case within(facts.timeout_ms, fn -> candidates(here[:heard], facts) end) do
-      {:ok, found} ->
-        walk_each(node, here, facts, found)
-
-      _as_erlang_does ->
-        with {:ok, facts} <- find_address(here, facts), do: walk_to(node, here, facts)
+    case candidates(here[:heard], facts) do
+      [] -> with {:ok, facts} <- find_address(here, facts), do: walk_to(node, here, facts)
+      candidates -> walk_each(node, here, facts, candidates)
     end
   end
 
-  # A doctor outside the cluster has heard the node by itself.
-  defp candidates({_sources, _port} = heard, facts),
-    do: Candidates.list(~c"#{facts.host}", facts.family, heard)
+  # Where `resolve` may dial the node. A doctor outside the cluster has heard it by itself.
+  defp candidates(heard, facts) do
+    target = %Dialler{name: ~c"#{facts.name}", host: ~c"#{facts.host}", family: facts.family}
 
-  defp candidates(nil, %{resolver: NativeGossip.Epmd, name: name, host: host, family: family}) do
-    with {:ok, all, _entry} <- Candidates.find(~c"#{name}", ~c"#{host}", family), do: {:ok, all}
+    case heard || place(target, facts.resolver) do
+      nil ->
+        []
+
+      place ->
+        named = Dialler.named_address(target)
+        by_erlang = if named, do: [{named, :epmd}], else: []
+        Enum.uniq(Route.candidates(named, place, facts.family) ++ by_erlang)
+    end
   end
 
-  defp candidates(nil, _facts), do: nil
+  defp place(target, NativeGossip.Epmd) do
+    case Dialler.heard(target) do
+      {_entry, place} -> place
+      nil -> nil
+    end
+  end
+
+  defp place(_target, _another_resolver), do: nil
 
   # One candidate that works is enough. Otherwise, the obstacle that counts is where the heartbeats come from.
   defp walk_each(node, here, facts, candidates) do
-    places = for {ip, port} when is_tuple(ip) <- candidates, do: {ip, if(port != :epmd, do: port)}
+    places = for {ip, port} <- candidates, do: {ip, if(port != :epmd, do: port)}
     facts = %{facts | addresses: Enum.uniq(for {ip, _port} <- places, do: ip)}
     walk = fn {address, port} -> walk_to(node, here, %{facts | address: address, port: port}) end
 

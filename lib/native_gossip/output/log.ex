@@ -36,6 +36,11 @@ defmodule NativeGossip.Output.Log do
   @doc "The sentence of an event that isn't a problem. The first three are the stock strategy's."
   @spec news(name :: atom, fields :: map) :: String.t()
   def news(:heartbeat_sent, _fields), do: "heartbeat"
+
+  def news(:peer_connected, %{node: node, address: address}),
+    do:
+      "connected to #{node_name(node)} at #{address(address)}; its heartbeats come from another address"
+
   def news(:peer_connected, %{node: node}), do: "connected to #{node_name(node)}"
 
   def news(:heartbeat_received, %{node: node, interface: interface}),

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Topology.Connector do
   @moduledoc false
   # The connection attempts in flight. Each runs in a linked task, because a silent peer blocks it for seconds. The core
-  # limits their number. The owner traps exits and passes unknown messages to `ended/2`.
+  # limits their number. The owner traps exits and passes unknown messages to `handle/2`.
 
   alias Cluster.Strategy.State
   alias NativeGossip.Topology.{Distribution, LogFilter}
@@ -15,63 +15,58 @@ defmodule NativeGossip.Topology.Connector do
 
   @type t :: %__MODULE__{attempts: %{reference => node}}
 
+  @typedoc "Calls `Cluster.Strategy.connect_nodes/4` for one node."
+  @type connect :: (State.t(), node -> :ok | {:error, term})
+
   @spec new(State.t()) :: t
   def new(cluster),
     do: %__MODULE__{cluster: cluster, deadline: @steps * Distribution.setup_time()}
 
-  @spec start(t, node) :: t
-  def start(connector, node) do
-    task = Task.async(__MODULE__, :attempt, [connector.cluster, node])
+  @spec start(t, node, connect) :: t
+  def start(connector, node, connect) do
+    task = Task.async(__MODULE__, :attempt, [connector.cluster, node, connect])
     _ = Process.send_after(self(), {:overdue, task}, connector.deadline)
     put_in(connector.attempts[task.ref], node)
   end
 
   @doc "Ignores the outcome of an attempt that a :nodeup or :nodedown has overtaken."
   @spec forget(t, node) :: t
-  def forget(connector, node),
-    do: %{connector | attempts: Map.reject(connector.attempts, &match?({_, ^node}, &1))}
-
-  @doc "Returns the node and the outcome if this message ends an attempt."
-  @spec ended(t, message :: term) :: {node, :connected | :unreachable} | nil
-  def ended(%{attempts: attempts}, {ref, :ok}) when is_map_key(attempts, ref),
-    do: {attempts[ref], :connected}
-
-  def ended(%{attempts: attempts}, {:DOWN, ref, _, _, _}) when is_map_key(attempts, ref),
-    do: {attempts[ref], :unreachable}
-
-  def ended(_connector, message) do
-    with {:overdue, %Task{pid: pid}} <- message, do: Process.exit(pid, :kill)
-    nil
+  def forget(connector, node) do
+    %{connector | attempts: Map.reject(connector.attempts, fn {_ref, other} -> other == node end)}
   end
 
-  @doc "Runs in the task."
-  @spec attempt(State.t(), node) :: :ok | {:error, term}
-  def attempt(%State{topology: topology, connect: connect, list_nodes: list_nodes}, node) do
-    LogFilter.enable()
+  @doc "Returns the outcome if this message ends an attempt. An attempt that is overdue is killed, and ends later."
+  @spec handle(t, message :: term) :: {:connected | :unreachable, node} | :ignore
+  def handle(%{attempts: attempts}, {ref, :ok}) when is_map_key(attempts, ref) do
+    {:connected, attempts[ref]}
+  end
 
-    Cluster.Strategy.connect_nodes(topology, {__MODULE__, :connect, [connect]}, list_nodes, [node])
+  # The task has returned an error, or crashed.
+  def handle(%{attempts: attempts}, {:DOWN, ref, _, _, _}) when is_map_key(attempts, ref) do
+    {:unreachable, attempts[ref]}
+  end
+
+  def handle(_connector, {:overdue, %Task{pid: pid}}) do
+    Process.exit(pid, :kill)
+    :ignore
+  end
+
+  def handle(_connector, _other), do: :ignore
+
+  @doc "Runs in the task."
+  @spec attempt(State.t(), node, connect) :: :ok | {:error, term}
+  def attempt(%State{} = cluster, node, connect) do
+    LogFilter.enable()
+    connect.(%{cluster | connect: {__MODULE__, :observed, [cluster.connect]}}, node)
   catch
     kind, reason ->
       emit(:crashed, %{node: node, reason: Exception.format_banner(kind, reason, __STACKTRACE__)})
       :erlang.raise(kind, reason, __STACKTRACE__)
   end
 
-  @doc "Calls the topology's `disconnect` in a process of its own. The :nodedown reports the outcome."
-  @spec disconnect(State.t(), node) :: pid
-  def disconnect(%State{} = cluster, node) do
-    Process.spawn(__MODULE__, :disconnecting, [cluster, node], priority: :high)
-  end
-
-  @doc false
-  @spec disconnecting(State.t(), node) :: :ok | {:error, term}
-  def disconnecting(%State{topology: topology} = cluster, node) do
-    LogFilter.enable()
-    Cluster.Strategy.disconnect_nodes(topology, cluster.disconnect, cluster.list_nodes, [node])
-  end
-
-  @doc "Calls the topology's `connect`."
-  @spec connect({module, atom, list}, node) :: term
-  def connect({module, function, arguments}, node) do
+  @doc "Announces the attempt, and calls the topology's `connect`."
+  @spec observed({module, atom, list}, node) :: term
+  def observed({module, function, arguments}, node) do
     emit(:started, %{node: node})
     apply(module, function, arguments ++ [node])
   end

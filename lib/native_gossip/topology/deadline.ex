@@ -1,39 +1,71 @@
 defmodule NativeGossip.Topology.Deadline do
   @moduledoc false
   # For calls without a timeout of their own. `:inet.getaddr/3` is one: the native resolver ignores its timeout.
+  #
+  # Each call runs in a process that ends when its result is no longer wanted, and takes its sockets with it.
 
-  @doc "Calls a function that may hang, raise or exit."
+  @typedoc "A call that returns `{:ok, result}` if it succeeds."
+  @type call :: (... -> term)
+
+  @doc "Calls a function that may hang, raise or exit. It returns `{:error, reason}` then."
   @spec within(timeout, (... -> term)) :: term
   def within(timeout, function) do
-    call = start(function)
-    result = await(call, timeout)
-    stop(call)
-    result
-  end
-
-  @doc "Starts the call. Its result is its exit reason, so none arrives after `stop/1`."
-  @spec start((... -> term)) :: {pid, reference}
-  def start(function),
-    do: spawn_monitor(fn -> Process.exit(self(), {:returned, call(function)}) end)
-
-  @doc "Returns the result once, and else `{:error, :timeout}`."
-  @spec await({pid, reference}, timeout) :: term
-  def await({_pid, monitor}, timeout) do
-    receive do
-      {:DOWN, ^monitor, _, _, {:returned, result}} -> result
-      {:DOWN, ^monitor, _, _, reason} -> {:error, reason}
-    after
-      timeout -> {:error, :timeout}
+    case first([fn -> {:ok, safely(function)} end], timeout, timeout) do
+      {:ok, result} -> result
+      {:error, reason} -> {:error, reason}
     end
   end
 
-  @spec stop({pid, reference}) :: true
-  def stop({pid, monitor}) do
-    Process.demonitor(monitor, [:flush])
-    Process.exit(pid, :kill)
+  @doc """
+  Returns the first success among calls that start in turn. The next one starts when the last has failed, or has run for
+  `head_start` ms. Earlier ones keep running.
+
+      iex> slow = fn -> Process.sleep(:infinity) end
+      iex> NativeGossip.Topology.Deadline.first([slow, fn -> :error end, fn -> {:ok, 3} end], 10, 60_000)
+      {:ok, 3}
+  """
+  @spec first([call], head_start :: timeout, timeout) :: {:ok, term} | {:error, term}
+  def first(calls, head_start, timeout) do
+    caller = self()
+
+    # The outcome is an exit reason, so none arrives after the timeout, and the linked calls end with it.
+    {pid, monitor} =
+      spawn_monitor(fn ->
+        Process.monitor(caller)
+        Process.exit(self(), {:outcome, start_next(calls, [], head_start)})
+      end)
+
+    receive do
+      {:DOWN, ^monitor, _, _, {:outcome, outcome}} -> outcome
+      {:DOWN, ^monitor, _, _, reason} -> {:error, reason}
+    after
+      timeout ->
+        Process.demonitor(monitor, [:flush])
+        Process.exit(pid, :kill)
+        {:error, :timeout}
+    end
   end
 
-  defp call(function) do
+  defp start_next([], [], _head_start), do: {:error, :all_failed}
+  defp start_next([], running, _head_start), do: await([], running, :infinity)
+
+  defp start_next([call | waiting], running, head_start) do
+    parent = self()
+    pid = spawn_link(fn -> send(parent, {self(), safely(call)}) end)
+    await(waiting, [pid | running], head_start)
+  end
+
+  defp await(waiting, [last | earlier] = running, head_start) do
+    receive do
+      {_pid, {:ok, result}} -> {:ok, result}
+      {^last, _failure} -> start_next(waiting, earlier, head_start)
+      {:DOWN, _monitor, _, _caller, _reason} -> {:error, :unwanted}
+    after
+      head_start -> start_next(waiting, running, head_start)
+    end
+  end
+
+  defp safely(function) do
     function.()
   catch
     kind, reason -> {:error, Exception.format_banner(kind, reason, __STACKTRACE__)}

@@ -1,101 +1,55 @@
 defmodule NativeGossip.Topology.Directory do
   @moduledoc false
-  # Finds the topologies that run on this node, and their processes.
+  # Finds the topologies that run on this node.
   #
-  # Each strategy owns an ETS table with this module's name. So an entry lasts exactly as long as its strategy, whatever
-  # happens to the application, and two supervisors may use the same topology name.
+  # An entry lasts exactly as long as its strategy, whatever happens to the application, and two supervisors may use the
+  # same topology name. So there is no registry process. A persistent term lists the entries' tables, and those that have
+  # ended are skipped.
 
+  alias Cluster.Strategy.State
   alias NativeGossip.{Native, Options}
   alias NativeGossip.Output.Words
-  alias NativeGossip.Topology.Event
+  alias NativeGossip.Topology.{Entry, Event}
 
-  @typedoc "`options` has no secret, so that crash reports and `:sys.get_state/1` can't show it."
-  @type entry :: %{
-          topology: term,
-          strategy: pid,
-          native: Native.t(),
-          table: :ets.tid(),
-          options: map,
-          heartbeat_form: Options.heartbeat_form(),
-          warnings: [Event.t()],
-          fingerprint: non_neg_integer
-        }
-
-  @doc "Registers the caller's topology. It is found as soon as it has a `:loop`."
-  @spec register(topology :: term, Native.t(), Options.t(), [Event.t()]) :: entry
-  def register(topology, native, options, warnings) do
-    entry = %{
-      topology: topology,
-      strategy: self(),
-      native: native,
-      table: :ets.new(__MODULE__, [:public]),
-      options: options |> Map.from_struct() |> Map.delete(:secret),
-      heartbeat_form: Options.heartbeat_form(options),
-      warnings: warnings ++ duplicate(options),
-      fingerprint: fingerprint(options)
-    }
-
-    put(entry, :entry, entry)
+  @doc "Registers the calling strategy. Its topology is found as soon as it has a loop."
+  @spec register(State.t(), Native.t(), Options.t(), [Event.t()]) :: Entry.t()
+  def register(cluster, native, options, warnings) do
+    entry = Entry.new(cluster, native, options, warnings ++ duplicate_warnings(options))
+    publish(Entry.tables())
     entry
   end
 
-  @doc "Stores what changes while a topology runs, such as the pid of one of its processes."
-  @spec put(entry, key :: term, value :: term) :: :ok
-  def put(entry, key, value) do
-    true = :ets.insert(entry.table, {key, value})
-    :ok
-  rescue
-    # The strategy has just stopped.
-    ArgumentError -> :ok
-  end
+  # Strategies that start at once may overwrite each other's list. The last one to write then sees what it has missed.
+  defp publish(tables) do
+    :persistent_term.put(__MODULE__, tables)
 
-  @doc "Like `put/3`, for a key `{kind, name}`. All keys of that kind are dropped if the table has too many."
-  @spec put_bounded(entry, key :: {atom, term}, value :: term) :: :ok
-  def put_bounded(entry, {kind, _name} = key, value) do
-    size = :ets.info(entry.table, :size)
-
-    if is_integer(size) and size > 100 + 2 * entry.options.max_peers,
-      do: :ets.match_delete(entry.table, {{kind, :_}, :_})
-
-    put(entry, key, value)
-  end
-
-  @spec get(%{:table => :ets.table(), optional(atom) => term}, key :: term) :: term
-  def get(entry, key) do
-    :ets.lookup_element(entry.table, key, 2)
-  rescue
-    ArgumentError -> nil
-  end
-
-  @spec take(entry, key :: term) :: term
-  def take(entry, key),
-    do: with([{^key, value}] <- :ets.take(entry.table, key), do: value, else: ([] -> nil))
-
-  # A warning if a running topology already finds the same nodes.
-  defp duplicate(options) do
-    case Enum.find(all(), &(&1.fingerprint == fingerprint(options))) do
-      nil -> []
-      %{topology: other} -> [{:option_warning, %{warning: :same_topology, other: other}}]
+    case Entry.tables() -- tables do
+      [] -> :ok
+      missed -> publish(tables ++ missed)
     end
   end
 
-  defp fingerprint(options),
-    do: :erlang.phash2(Map.take(options, [:multicast_addr, :port, :secret, :cluster]))
-
-  @doc "All running topologies, sorted by name."
-  @spec all() :: [entry]
-  def all do
-    entries =
-      for table <- :ets.all(),
-          :ets.info(table, :name) == __MODULE__,
-          entry = get(%{table: table}, :entry),
-          get(entry, :loop),
-          do: entry
-
-    Enum.sort_by(entries, &{&1.topology, &1.strategy})
+  defp duplicate_warnings(options) do
+    case Enum.find(all(), &(&1.fingerprint == Entry.fingerprint(options))) do
+      nil -> []
+      other -> [{:option_warning, %{warning: :same_topology, other: other.topology}}]
+    end
   end
 
-  @spec find!(topology :: term | pid) :: entry
+  @doc "All running topologies, sorted by name."
+  @spec all() :: [Entry.t()]
+  def all do
+    :persistent_term.get(__MODULE__, [])
+    |> Enum.map(&Entry.of_table/1)
+    |> Enum.filter(&(&1 != nil and Entry.process(&1, :loop) != nil))
+    |> Enum.sort_by(&{&1.topology, &1.strategy})
+  end
+
+  @doc "Those that have the option `resolve`."
+  @spec resolving() :: [Entry.t()]
+  def resolving, do: Enum.filter(all(), & &1.options.resolve)
+
+  @spec find!(topology :: term | pid) :: Entry.t()
   def find!(wanted) do
     entries = all()
 
@@ -117,8 +71,8 @@ defmodule NativeGossip.Topology.Directory do
   defp running(entries), do: "Running: #{Words.list(entries, &inspect(&1.topology))}"
 
   @doc "The supervisor of a strategy and its child spec, or nil if no supervisor can restart it."
-  @spec child(entry) :: {supervisor :: pid, :supervisor.child_spec()} | nil
-  def child(%{strategy: strategy}) do
+  @spec child(Entry.t()) :: {supervisor :: pid, :supervisor.child_spec()} | nil
+  def child(%Entry{strategy: strategy}) do
     with {:parent, parent} when is_pid(parent) <- Process.info(strategy, :parent),
          {:supervisor, _module, _arity} <- :proc_lib.translate_initial_call(parent),
          children = Supervisor.which_children(parent),

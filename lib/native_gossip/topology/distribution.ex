@@ -2,6 +2,9 @@ defmodule NativeGossip.Topology.Distribution do
   @moduledoc false
   # How this VM connects to other nodes. It never waits for net_kernel.
 
+  alias NativeGossip.Options.Address
+  alias NativeGossip.Otp
+
   @doc "How long Erlang waits for each step of a connection, in ms."
   @spec setup_time() :: integer
   def setup_time do
@@ -9,15 +12,6 @@ defmodule NativeGossip.Topology.Distribution do
       seconds when is_number(seconds) and seconds > 0 -> round(min(seconds, 120) * 1_000)
       _unset -> 7_000
     end
-  end
-
-  @doc "The module that finds the address and the port of a node."
-  @spec epmd_module() :: module
-  def epmd_module do
-    :net_kernel.epmd_module()
-  rescue
-    # That function isn't documented.
-    _error -> Application.get_env(:kernel, :epmd_module, :erl_epmd)
   end
 
   @doc "The value of `-proto_dist`. Given twice, OTP 25 and 26 ignore it."
@@ -43,57 +37,59 @@ defmodule NativeGossip.Topology.Distribution do
   @doc "The socket on which this node accepts connections, and its port."
   @spec listener() :: {port, :inet.port_number()} | nil
   def listener do
-    links =
-      with pid when is_pid(pid) <- Process.whereis(:net_kernel), do: Process.info(pid, :links)
-
-    Enum.find_value(elem(links || {:links, []}, 1), fn socket ->
+    Enum.find_value(Otp.net_kernel_ports(), fn socket ->
       with true <- tcp?(socket),
            {:error, :enotconn} <- :inet.peername(socket),
-           {:ok, port} <- :inet.port(socket),
-           do: {socket, port},
-           else: (_another -> nil)
+           {:ok, port} <- :inet.port(socket) do
+        {socket, port}
+      else
+        _another -> nil
+      end
     end)
   end
 
+  @doc "Whether a dial to this endpoint would reach this node itself."
+  @spec own_listener?(Otp.endpoint()) :: boolean
+  def own_listener?({address, port}),
+    do: Address.local?(address) and match?({_, ^port}, listener())
+
   @doc "The address of the other end of the connection to a node."
-  @spec peer(node) :: {:inet.ip_address(), :inet.port_number()} | nil
-  def peer(node) do
-    with {:net_address, peer, _host, _protocol, _family} <- connection(node)[:address], do: peer
+  @spec remote_address(node) :: :inet.ip_address() | nil
+  def remote_address(node) do
+    case Otp.connection(node) do
+      %{peer: {address, _port}} -> address
+      _none -> nil
+    end
   end
 
-  @doc "A number that grows whenever the connection to a node receives something; nil if there is none."
-  @spec received(node) :: non_neg_integer | nil
-  def received(node), do: connection(node)[:in]
+  @doc "What sends to each connected node: its socket, or with TLS a process."
+  @spec senders() :: %{node => port | pid}
+  def senders, do: Map.new(:erlang.system_info(:dist_ctrl))
 
-  @doc "The address of this host that each connection uses. With TLS, only the other end's address leads to its socket."
-  @spec local_addresses() :: %{node => :inet.ip_address() | nil}
-  def local_addresses do
+  @doc "The TCP sockets of the connections to these nodes. With TLS, that takes a look at all sockets of the VM."
+  @spec sockets([node]) :: %{node => port}
+  def sockets(nodes) do
+    {plain, wrapped} =
+      senders() |> Map.take(nodes) |> Enum.split_with(fn {_node, sender} -> tcp?(sender) end)
+
+    Map.new(plain ++ sockets_by_peer(Keyword.keys(wrapped)))
+  end
+
+  defp sockets_by_peer([]), do: []
+
+  defp sockets_by_peer(nodes) do
     by_peer =
       for socket <- Port.list(),
           tcp?(socket),
-          {{:ok, peer}, {:ok, {ours, _port}}} <- [
-            {:inet.peername(socket), :inet.sockname(socket)}
-          ],
+          {:ok, peer} <- [:inet.peername(socket)],
           into: %{},
-          do: {peer, ours}
+          do: {peer, socket}
 
-    Map.new(Node.list(:connected), &{&1, by_peer[peer(&1)]})
+    for node <- nodes,
+        %{peer: peer} <- [Otp.connection(node)],
+        is_map_key(by_peer, peer),
+        do: {node, by_peer[peer]}
   end
 
   defp tcp?(socket), do: is_port(socket) and Port.info(socket, :name) == {:name, ~c"tcp_inet"}
-
-  # `node_info/1` isn't documented. It asks the connection's own process.
-  defp connection(node) do
-    with {:ok, info} <- :net_kernel.node_info(node),
-         :up <- info[:state],
-         do: info,
-         else: (_ -> [])
-  end
-
-  @doc "Whether this node is hidden. The persistent term isn't documented, but also covers `:net_kernel.start/2`."
-  @spec hidden?() :: boolean
-  def hidden? do
-    by_flag = if :init.get_argument(:hidden) == :error, do: :normal, else: :hidden
-    :persistent_term.get({:net_kernel, :publish_type}, by_flag) == :hidden
-  end
 end

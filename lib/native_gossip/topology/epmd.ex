@@ -3,8 +3,8 @@ defmodule NativeGossip.Epmd do
   Lets Erlang dial peers without DNS and epmd, for the option `resolve` of `NativeGossip.Strategy`.
 
   A peer is dialled at the address of its name, or else at one that its signed heartbeats come from, on the port that they
-  name. See [names without DNS](configuration.md#names-without-dns). Nodes that aren't heard are left to `:erl_epmd`, and
-  no other name lookup in the VM changes.
+  name. If Erlang can't find a node that isn't heard, connected nodes are asked where it is. See
+  [names without DNS](configuration.md#names-without-dns). No other name lookup in the VM changes.
 
   Since OTP 27.2, the option is enough. Earlier releases need this VM flag, for example in `rel/vm.args.eex`:
 
@@ -13,7 +13,8 @@ defmodule NativeGossip.Epmd do
   An epmd module of your own is never replaced. It can delegate `address_please/3` to this one.
   """
 
-  alias NativeGossip.Topology.{Candidates, Directory, Rotation}
+  alias NativeGossip.Otp
+  alias NativeGossip.Topology.{Dialler, Directory}
 
   # Of the distribution protocol, since OTP 23.
   @version 6
@@ -37,61 +38,64 @@ defmodule NativeGossip.Epmd do
   def address_please(name, host, family) do
     cond do
       is_tuple(host) -> :inet.getaddr(host, family)
-      selecting?() -> select(host, family)
+      Otp.selecting_protocol?() -> select(host, family)
       true -> dial(name, host, family)
     end
   end
 
-  # Erlang first asks which protocol fits, and before OTP 28 it does so inside net_kernel, where nothing of ours may wait.
-  defp selecting? do
-    self() == Process.whereis(:net_kernel) or
-      List.keymember?(elem(Process.info(self(), :current_stacktrace), 1), :select_mod, 1)
-  end
-
-  # The address is discarded: the process that sets up the connection asks again. It only matters whether there is one if
-  # the VM has a protocol for each family.
+  # Nothing of ours may wait inside net_kernel. The address is discarded: the process that sets up the connection asks
+  # again. It only matters whether there is one if the VM has a protocol for each family.
   defp select(host, family) do
-    [other] = [:inet, :inet6] -- [family]
-
-    with {:ok, [[_, _ | _] | _]} <- :init.get_argument(:proto_dist),
-         {:error, _} = error <- :inet.getaddr(host, family),
-         {:ok, _} <- :inet.getaddr(host, other),
-         do: error,
-         else: (_fits -> {:ok, {0, 0, 0, 0}})
-  end
-
-  defp dial(name, host, family) do
-    with {:ok, candidates, entry} <- Candidates.find(name, host, family),
-         {place, port} <- Rotation.next(entry, {name, host, family}, candidates),
-         {:ok, address} <- :inet.getaddr(place, family) do
-      if port == :epmd, do: {:ok, address}, else: {:ok, address, port, @version}
+    if several_protocols?() and other_family_only?(host, family) do
+      {:error, :nxdomain}
     else
-      :unheard -> :inet.getaddr(host, family)
-      {:error, reason} -> {:error, reason}
-      nil -> {:error, :ehostunreach}
+      {:ok, {0, 0, 0, 0}}
     end
   end
 
+  defp several_protocols?, do: match?({:ok, [[_, _ | _] | _]}, :init.get_argument(:proto_dist))
+
+  defp other_family_only?(host, family) do
+    [other] = [:inet, :inet6] -- [family]
+
+    match?({:error, _}, :inet.getaddr(host, family)) and
+      match?({:ok, _}, :inet.getaddr(host, other))
+  end
+
+  defp dial(name, host, family) do
+    case Dialler.find(%Dialler{name: name, host: host, family: family}) do
+      {:ok, {address, port}} -> {:ok, address, port, @version}
+      :erlang -> :inet.getaddr(host, family)
+      {:error, reason} -> {:error, reason}
+    end
+  end
+
+  # Erlang refuses to have both the flag and the parameter. Before OTP 27.2, it ignores the parameter.
   @doc false
   @spec install() :: :ok
   def install do
-    # Erlang refuses to have both the flag and the parameter. Before OTP 27.2, it ignores the parameter.
-    if :init.get_argument(:epmd_module) == :error and
-         Application.get_env(:kernel, :epmd_module, :erl_epmd) == :erl_epmd,
-       do: Application.put_env(:kernel, :epmd_module, __MODULE__, timeout: @controller_timeout),
-       else: :ok
-  catch
-    :exit, {:timeout, _call} -> :ok
+    if :init.get_argument(:epmd_module) == :error and setting() == :erl_epmd do
+      change_setting(&Application.put_env(:kernel, :epmd_module, __MODULE__, &1))
+    else
+      :ok
+    end
   end
 
+  # Keeps the setting while a topology other than the caller's needs it.
   @doc false
   @spec uninstall() :: :ok
   def uninstall do
-    needed? = Enum.any?(Directory.all(), &(&1.options.resolve and &1.strategy != self()))
+    if setting() == __MODULE__ and Enum.all?(Directory.resolving(), &(&1.strategy == self())) do
+      change_setting(&Application.delete_env(:kernel, :epmd_module, &1))
+    else
+      :ok
+    end
+  end
 
-    if Application.get_env(:kernel, :epmd_module) == __MODULE__ and not needed?,
-      do: Application.delete_env(:kernel, :epmd_module, timeout: @controller_timeout),
-      else: :ok
+  defp setting, do: Application.get_env(:kernel, :epmd_module, :erl_epmd)
+
+  defp change_setting(change) do
+    change.(timeout: @controller_timeout)
   catch
     :exit, {:timeout, _call} -> :ok
   end

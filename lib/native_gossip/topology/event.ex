@@ -66,6 +66,7 @@ defmodule NativeGossip.Topology.Event do
     fault_raised: @of_faults,
     fault_cleared: @of_faults,
     packets_refused: [:alone],
+    peer_connected: [:address],
     cluster_awaited: [:heard, :on_timeout],
     node_unnamed: [:expected],
     option_warning: [:address, :expected, :group, :other, :option, :suggestion]

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Native do
   @moduledoc false
   # The NIFs. `NativeGossip.Topology.Loop` serves a loop; other processes only call functions that never wait.
-  # So only that process may call `status/1`, `peers/1`, `roll_call/1` and `dialable/2`.
+  # So only that process may call `status/1`, `peers/1` and `roll_call/1`.
   # A module with NIFs can't be reloaded while it is loaded, so this one contains little but stubs.
 
   # The compiler would load it before cargo has built the library.
@@ -14,6 +14,22 @@ defmodule NativeGossip.Native do
   @typedoc "`:watched` is like `:connected`, with a :nodedown to come. The last three are like `:down`, with its reason."
   @type outcome ::
           :connected | :watched | :unreachable | :down | :timed_out | :down_after | :new_address
+
+  @typedoc """
+  Where a peer can be dialled.
+
+    * `addresses`, `port`: what its signed heartbeats have proved. The port is 0 if they name none
+    * `source`: where its last heartbeat came from, which proves nothing
+    * `gone`: whether it has left, or was lost since its last heartbeat
+    * `unreachable`: whether the last attempt to connect failed
+  """
+  @type place :: %{
+          addresses: [:inet.ip_address()],
+          port: :inet.port_number(),
+          source: :inet.ip_address() | nil,
+          gone: boolean,
+          unreachable: boolean
+        }
 
   @doc """
   Opens a loop with options from `NativeGossip.Options.validate!/2`. The first call of `serve/4` opens its socket.
@@ -62,11 +78,13 @@ defmodule NativeGossip.Native do
   @spec roll_call(t) :: [{node, ms :: non_neg_integer}]
   def roll_call(_loop), do: :erlang.nif_error(:not_loaded)
 
-  @doc """
-  Where a peer has proved to be, and the port of its distribution or 0; nil unless it is heard.
-  """
-  @spec dialable(t, name :: String.t()) :: {[:inet.ip_address()], :inet.port_number()} | nil
-  def dialable(_loop, _name), do: :erlang.nif_error(:not_loaded)
+  @doc "Returns nil unless the peer is heard."
+  @spec place(t, name :: String.t()) :: place | nil
+  def place(_loop, _name), do: :erlang.nif_error(:not_loaded)
+
+  @doc "Whether this node stays out until an older one with its name is gone."
+  @spec waiting?(t) :: boolean
+  def waiting?(_loop), do: :erlang.nif_error(:not_loaded)
 
   @doc """
   Reports the outcome of an announcement, once for each, or a connection that began or ended without one.

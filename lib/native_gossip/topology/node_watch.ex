@@ -2,7 +2,7 @@ defmodule NativeGossip.Topology.NodeWatch do
   @moduledoc false
   # Decides when to warn about this node's name and cookie.
 
-  alias NativeGossip.Topology.{Directory, Event}
+  alias NativeGossip.Topology.{Entry, Event}
 
   # Long enough for an application that calls Node.start/2 while it starts.
   @grace_ms 5_000
@@ -26,7 +26,7 @@ defmodule NativeGossip.Topology.NodeWatch do
   A cookie that Erlang generates has twenty letters, which all follow from a 36-bit number (auth.erl). A node that
   connects sends a digest of its cookie, so anyone who can forge a heartbeat can search for it offline.
   """
-  @spec warnings(Directory.entry()) :: [Event.t()]
+  @spec warnings(Entry.t()) :: [Event.t()]
   def warnings(%{options: options} = entry) do
     cond do
       not Node.alive?() -> [{:node_unnamed, %{node: node(), expected: not options.warn_unnamed}}]

@@ -4,18 +4,20 @@ defmodule NativeGossip.Topology.Reporter do
 
   use GenServer
 
-  alias NativeGossip.Topology.{Directory, Event, NodeWatch}
+  alias NativeGossip.Native
+  alias NativeGossip.Options.Address
+  alias NativeGossip.Topology.{Distribution, Entry, Event, NodeWatch, Route}
 
   # Events that may wait for a handler. With libcluster's debug flag, each heartbeat is one.
   @backlog 10_000
 
-  @spec start_link(Directory.entry()) :: GenServer.on_start()
+  @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
   @doc "Queues an event, or drops it if too many are waiting. `:named` stands for the warnings about a new name."
-  @spec report(Directory.entry(), Event.t() | :named) :: :ok
+  @spec report(Entry.t(), Event.t() | :named) :: :ok
   def report(entry, event) do
-    with pid when is_pid(pid) <- Directory.get(entry, :reporter),
+    with pid when is_pid(pid) <- Entry.process(entry, :reporter),
          {_, waiting} when waiting < @backlog <- Process.info(pid, :message_queue_len),
          do: GenServer.cast(pid, event)
 
@@ -24,7 +26,7 @@ defmodule NativeGossip.Topology.Reporter do
 
   @impl true
   def init(entry) do
-    Directory.put(entry, :reporter, self())
+    Entry.put_process(entry, :reporter, self())
     {:ok, entry}
   end
 
@@ -44,5 +46,24 @@ defmodule NativeGossip.Topology.Reporter do
   defp expand({:group_joined = name, fields}, entry),
     do: [{name, Map.put(fields, :heartbeat_form, entry.heartbeat_form)}]
 
+  defp expand({:peer_connected, fields}, entry) do
+    case unheard_address(entry, fields.node) do
+      nil -> [{:peer_connected, fields}]
+      address -> [{:peer_connected, Map.put(fields, :address, address)}]
+    end
+  end
+
   defp expand(event, _entry), do: [event]
+
+  # The peer's name may lead around the network that its heartbeats use. Within this host, that doesn't matter.
+  defp unheard_address(entry, name) do
+    place = Native.place(entry.native, name)
+    address = Distribution.remote_address(String.to_existing_atom(name))
+
+    cond do
+      place == nil or address == nil -> nil
+      Route.heard_at?(place, address) or Address.local?(address) -> nil
+      true -> address
+    end
+  end
 end

@@ -6,12 +6,12 @@ defmodule NativeGossip.Topology.Seeds do
 
   alias NativeGossip.Native
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Directory, Event, Loop, SeedList, Throttle}
+  alias NativeGossip.Topology.{Entry, Event, Loop, SeedList, Throttle}
 
   # A resolver asks its second name server after 5 s.
   @timeout_ms 10_000
 
-  @spec start_link(Directory.entry()) :: GenServer.on_start()
+  @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
   @impl true
@@ -40,7 +40,7 @@ defmodule NativeGossip.Topology.Seeds do
   defp publish(%{entry: entry, list: list} = state) do
     {targets, warnings} = SeedList.targets(list)
     :ok = Native.set_seeds(entry.native, targets)
-    Directory.put(entry, :seed_warnings, warnings)
+    Entry.put_seed_warnings(entry, warnings)
     if cut = List.keyfind(warnings, :seeds_cut, 0), do: report(state, :cut, cut), else: state
   end
 

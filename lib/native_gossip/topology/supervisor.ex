@@ -6,15 +6,23 @@ defmodule NativeGossip.Topology.Supervisor do
   # Before Elixir 1.15, `Supervisor` has no `auto_shutdown`.
   @behaviour :supervisor
 
-  alias NativeGossip.Topology.{Directory, Loop, Reporter}
+  alias NativeGossip.Topology.{Entry, Loop, Reporter, Seeds, TlsGuard, Watchdog}
 
-  @spec start_link(Directory.entry(), helpers :: [{module, term}]) :: Supervisor.on_start()
-  def start_link(entry, helpers), do: Supervisor.start_link(__MODULE__, {entry, helpers})
+  @doc "`more` are helpers from higher layers. Like all others, they start with the entry."
+  @spec start_link(Entry.t(), more :: [module]) :: Supervisor.on_start()
+  def start_link(entry, more), do: Supervisor.start_link(__MODULE__, {entry, more})
 
   @impl true
-  def init({entry, helpers}) do
+  def init({entry, more}) do
     loop = Map.merge(Loop.child_spec(entry), %{restart: :temporary, significant: true})
-    children = Enum.map([{Reporter, entry}, loop | helpers], &Supervisor.child_spec(&1, []))
-    {:ok, {%{intensity: 100, period: 5, auto_shutdown: :any_significant}, children}}
+    helpers = for module <- helpers(entry) ++ more, do: module.child_spec(entry)
+    flags = %{intensity: 100, period: 5, auto_shutdown: :any_significant}
+    {:ok, {flags, [Reporter.child_spec(entry), loop | helpers]}}
+  end
+
+  defp helpers(entry) do
+    seeds = if entry.options.seeds == [], do: [], else: [Seeds]
+    guard = if TlsGuard.needed?(), do: [TlsGuard], else: []
+    [Watchdog] ++ guard ++ seeds
   end
 end

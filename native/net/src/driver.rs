@@ -1,9 +1,9 @@
 //! The loop: it receives, lets the node act, and sleeps until the next packet or deadline.
 
-use std::{io, net::IpAddr, sync::LazyLock, thread, time::Duration};
+use std::{io, sync::LazyLock, thread, time::Duration};
 
 use native_gossip_core::{
-    Config, Event, NetworkConfig, Node, NodeName, Now, Report, Time,
+    Config, Event, NetworkConfig, Node, NodeName, Now, Received, Report, Time,
     status::{PeerStatus, Status},
 };
 use rand::rngs::StdRng;
@@ -26,8 +26,8 @@ const COALESCING_TIME: Duration = Duration::from_micros(250);
 /// which may have to load a dozen modules.
 const EVENT_DELAY: Duration = Duration::from_millis(50);
 
-/// Counting the readiness visits every peer, and each question ends a slice. So it is this rare, unless there are events.
-const READINESS_INTERVAL: Duration = Duration::from_secs(1);
+/// A review visits every peer, and each question ends a slice. So it is this rare, unless there are events.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Identifies this process, so that its nodes recognise each other's heartbeats.
 static BEAM: LazyLock<u32> = LazyLock::new(rand::random);
@@ -51,7 +51,7 @@ pub struct Driver {
     commands: crossbeam_channel::Receiver<Command>,
     /// These take effect after the packets that came before them: a goodbye precedes the end of its connection.
     reports: Vec<(NodeName, Report)>,
-    readiness_due: Time,
+    review_due: Time,
 }
 
 impl Driver {
@@ -72,7 +72,7 @@ impl Driver {
             handle: handle.clone(),
             commands,
             reports: Vec::new(),
-            readiness_due: Time::ZERO,
+            review_due: Time::ZERO,
         };
         handle.publish_readiness(driver.node.readiness(driver.clock.now()));
         Ok((driver, handle))
@@ -98,7 +98,8 @@ impl Driver {
         mut announce: impl FnMut(&NodeName),
     ) -> io::Result<Vec<Event>> {
         let began = self.clock.time();
-        let (mut ends, mut headers) = (began + slice, Headers::new());
+        let mut ends = began + slice;
+        let mut headers = Headers::new();
         self.node.set_identity(self.clock.now(), identity);
         self.node.set_debug(debug);
         while !self.handle.is_stopped() {
@@ -106,7 +107,7 @@ impl Driver {
             if self.obey(now) {
                 ends = now.time;
             }
-            let backlog = self.turn(now, &mut headers, |node| announce(&node));
+            let backlog = self.turn(now, &mut headers, &mut announce);
             if self.node.has_events() {
                 ends = ends.min(began + EVENT_DELAY);
             }
@@ -115,7 +116,7 @@ impl Driver {
             }
             self.sleep(backlog, self.node.deadline().unwrap_or(ends).min(ends))?;
         }
-        self.publish_readiness();
+        self.review_peers();
         Ok(self.node.take_events())
     }
 
@@ -129,10 +130,6 @@ impl Driver {
 
     pub fn roll_call(&mut self) -> Vec<(NodeName, Duration)> {
         self.node.roll_call(self.clock.now())
-    }
-
-    pub fn dialable(&self, name: &str) -> Option<(Vec<IpAddr>, u16)> {
-        self.node.dialable(self.clock.now(), name)
     }
 
     /// Carries out the commands of other threads. Returns whether one of them ends the slice.
@@ -151,11 +148,22 @@ impl Driver {
     }
 
     /// Lets the node do what is due, read a batch of packets, take note of connections, and announce peers.
-    fn turn(&mut self, now: Now, headers: &mut Headers, announce: impl FnMut(NodeName)) -> Backlog {
+    fn turn(
+        &mut self,
+        now: Now,
+        headers: &mut Headers,
+        mut announce: impl FnMut(&NodeName),
+    ) -> Backlog {
         self.node.advance(now, &mut self.network);
         let backlog = self.receive(now, headers);
-        self.reports.drain(..).for_each(|(node, report)| self.node.report(now, &node, report));
-        std::iter::from_fn(|| self.node.next_announcement(now)).for_each(announce);
+        for (peer, report) in self.reports.drain(..) {
+            self.node.report(now, &peer, report);
+            publish_place(&self.handle, &self.node, now, peer);
+        }
+        self.handle.places().set_waiting(self.node.is_waiting(now));
+        while let Some(peer) = self.node.next_announcement(now) {
+            announce(&peer);
+        }
         if backlog != Backlog::More {
             self.node.check_liveness(now, &mut self.network);
         }
@@ -170,7 +178,10 @@ impl Driver {
         match self.network.receive(&mut self.receiver, headers, self.node.receive_budget()) {
             Ok(has_more) => {
                 for (meta, datagram) in self.receiver.datagrams() {
-                    self.node.receive(now, &mut self.network, meta, datagram);
+                    let received = self.node.receive(now, &mut self.network, meta, datagram);
+                    if let Some(Received::Peer(heartbeat) | Received::Copy(heartbeat)) = received {
+                        publish_place(&self.handle, &self.node, now, heartbeat.node);
+                    }
                 }
                 if has_more { Backlog::More } else { Backlog::None }
             }
@@ -195,11 +206,18 @@ impl Driver {
         Ok(())
     }
 
-    fn publish_readiness(&mut self) {
+    /// Counts the readiness, and withdraws the places of peers that have fallen silent.
+    fn review_peers(&mut self) {
         let now = self.clock.now();
-        if self.node.has_events() || now.time >= self.readiness_due {
+        if self.node.has_events() || now.time >= self.review_due {
             self.handle.publish_readiness(self.node.readiness(now));
-            self.readiness_due = now.time + READINESS_INTERVAL;
+            self.handle.places().keep_only(|peer| self.node.place(now, peer.as_str()).is_some());
+            self.review_due = now.time + REVIEW_INTERVAL;
         }
     }
+}
+
+fn publish_place(handle: &Handle, node: &Node<StdRng>, now: Now, peer: NodeName) {
+    let place = node.place(now, peer.as_str());
+    handle.places().set(peer, place);
 }

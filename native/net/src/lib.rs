@@ -7,6 +7,7 @@ mod clock;
 mod driver;
 mod handle;
 mod interfaces;
+mod places;
 mod poller;
 mod socket;
 mod sys;
@@ -14,3 +15,4 @@ mod system_network;
 
 pub use driver::Driver;
 pub use handle::{Command, Handle};
+pub use places::Places;

@@ -124,9 +124,14 @@ fn roll_call(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> Vec<(Atom, u
 }
 
 #[rustler::nif]
-fn dialable(gossip_loop: ResourceArc<GossipLoop>, name: &str) -> Option<(Vec<Ip>, u16)> {
-    let (addresses, port) = gossip_loop.with_driver(|driver| driver.dialable(name))??;
-    Some((addresses.into_iter().map(Ip).collect(), port))
+fn place<'a>(env: Env<'a>, gossip_loop: ResourceArc<GossipLoop>, name: &str) -> Option<Term<'a>> {
+    let place = gossip_loop.handle.places().get(name)?;
+    Some(status::place_map(env, &place))
+}
+
+#[rustler::nif(name = "waiting?")]
+fn is_waiting(gossip_loop: ResourceArc<GossipLoop>) -> bool {
+    gossip_loop.handle.places().is_waiting()
 }
 
 #[rustler::nif]

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use native_gossip_core::status::{
-    LastRefused, LastingFault, MembershipStatus, PeerProblem, PeerState, PeerStatus, Readiness,
-    SocketStatus, Status,
+    LastRefused, LastingFault, MembershipStatus, PeerProblem, PeerState, PeerStatus, Place,
+    Readiness, SocketStatus, Status,
 };
 use rustler::{Atom, Encoder, Env, Term};
 
@@ -73,6 +73,16 @@ pub(crate) fn peer_map<'a>(env: Env<'a>, peer: &PeerStatus) -> Term<'a> {
         unreachable: peer.is_unreachable,
         shared_ms: peer.shared_ago.map(millis),
         lost_ms: peer.lost_ago.map(millis),
+    })
+}
+
+pub(crate) fn place_map<'a>(env: Env<'a>, place: &Place) -> Term<'a> {
+    map!(env, {
+        addresses: place.addresses.iter().copied().map(Ip).collect::<Vec<_>>(),
+        port: place.port,
+        source: place.source.map(Ip),
+        gone: place.is_gone,
+        unreachable: place.is_unreachable,
     })
 }
 

@@ -101,7 +101,7 @@ fn a_source_that_is_not_listed_only_counts_if_it_is_a_seed_and_then_comes_last()
     me.node.set_seeds(at(secs(0)), vec![(ip("10.7.0.1"), PORT).into()]);
     let mut addresses_after = |source| {
         me.hear(source, ip("10.0.0.1"), &peer.next_heartbeat());
-        me.node.dialable(at(me.now), "peer@there").expect("it is heard").0
+        me.node.place(at(me.now), "peer@there").expect("it is heard").addresses
     };
     assert!(addresses_after("10.7.0.2").is_empty());
     assert_eq!(addresses_after("10.7.0.1"), [ip("10.7.0.1")]);
@@ -119,7 +119,7 @@ fn the_port_is_that_of_the_latest_heartbeat() {
     });
     let ports = [0, 1, 0].map(|n| {
         me.hear("10.0.0.2", GROUP, &heartbeats[n]);
-        me.node.dialable(at(me.now), "peer@there").expect("it is heard").1
+        me.node.place(at(me.now), "peer@there").expect("it is heard").port
     });
     assert_eq!(ports, [9100, 9200, 9200]);
 }

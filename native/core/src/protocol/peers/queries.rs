@@ -1,10 +1,10 @@
 //! What the engine and the node ask about peers.
 
-use std::{net::IpAddr, ops::Range, time::Duration};
+use std::{ops::Range, time::Duration};
 
 use super::Peers;
 use crate::{
-    model::{Loss, NodeName, Silence, Standing},
+    model::{Loss, NodeName, Silence, Standing, status::Place},
     packet::Heartbeat,
     protocol::replay::Window,
     util::Time,
@@ -93,13 +93,8 @@ impl Peers {
         }
     }
 
-    /// Where this peer has proved to be, and its port or 0. `None` unless it is heard.
-    pub(crate) fn dialable(
-        &self,
-        now: Time,
-        name: &str,
-        silence: Silence,
-    ) -> Option<(Vec<IpAddr>, u16)> {
+    /// `None` unless this peer is heard.
+    pub(crate) fn place(&self, now: Time, name: &str, silence: Silence) -> Option<Place> {
         let peer = self.table.get(name)?;
         (peer.unheard_for(now) <= silence.silent).then(|| peer.place())
     }

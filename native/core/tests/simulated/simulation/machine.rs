@@ -162,6 +162,6 @@ impl Machine {
 
     /// The first IPv4 address at which it would dial this node.
     pub(crate) fn dials(&self, node: &str) -> Option<IpAddr> {
-        self.node.dialable(at(self.now), node)?.0.into_iter().find(IpAddr::is_ipv4)
+        self.node.place(at(self.now), node)?.addresses.into_iter().find(IpAddr::is_ipv4)
     }
 }

@@ -1,0 +1,105 @@
+defmodule NativeGossip.Topology.Entry do
+  @moduledoc false
+  # A running topology: what was fixed at its start, and a table for what its processes share.
+  #
+  # | key in `table` | written by |
+  # |---|---|
+  # | `:entry` | the strategy, once |
+  # | `{:process, role}` | each process, when it starts |
+  # | `:seed_warnings` | `Seeds` |
+  #
+  # `Dialler` owns the contents of `dials`. Both tables end with the strategy, so any access may come too late.
+
+  alias Cluster.Strategy.State
+  alias NativeGossip.{Native, Options}
+  alias NativeGossip.Topology.Event
+
+  @enforce_keys [
+    :topology,
+    :cluster,
+    :strategy,
+    :native,
+    :options,
+    :heartbeat_form,
+    :warnings,
+    :fingerprint,
+    :table,
+    :dials
+  ]
+  defstruct @enforce_keys
+
+  @typedoc "Neither `cluster` nor `options` has the secret, so crash reports and `:sys.get_state/1` can't show it."
+  @type t :: %__MODULE__{
+          topology: term,
+          cluster: State.t(),
+          strategy: pid,
+          native: Native.t(),
+          options: map,
+          heartbeat_form: Options.heartbeat_form(),
+          warnings: [Event.t()],
+          fingerprint: non_neg_integer,
+          table: :ets.tid(),
+          dials: :ets.tid()
+        }
+
+  @type role :: :loop | :reporter | :watchdog | :tls_guard | :prober
+
+  @doc "Creates the entry of the calling strategy."
+  @spec new(State.t(), Native.t(), Options.t(), [Event.t()]) :: t
+  def new(%State{} = cluster, native, %Options{} = options, warnings) do
+    entry = %__MODULE__{
+      topology: cluster.topology,
+      cluster: %{cluster | config: []},
+      strategy: self(),
+      native: native,
+      options: options |> Map.from_struct() |> Map.delete(:secret),
+      heartbeat_form: Options.heartbeat_form(options),
+      warnings: warnings,
+      fingerprint: fingerprint(options),
+      table: :ets.new(__MODULE__, [:public]),
+      dials: :ets.new(:native_gossip_dials, [:public])
+    }
+
+    put(entry.table, :entry, entry)
+    entry
+  end
+
+  @doc "A number that is the same for topologies that find the same nodes."
+  @spec fingerprint(Options.t()) :: non_neg_integer
+  def fingerprint(options) do
+    :erlang.phash2(Map.take(options, [:multicast_addr, :port, :secret, :cluster]))
+  end
+
+  @doc "The tables of all entries in this VM. This looks at every ETS table."
+  @spec tables() :: [:ets.table()]
+  def tables, do: Enum.filter(:ets.all(), &(:ets.info(&1, :name) == __MODULE__))
+
+  @doc "The entry that a table belongs to, or nil if its strategy has stopped."
+  @spec of_table(:ets.table()) :: t | nil
+  def of_table(table), do: get(table, :entry)
+
+  @spec put_process(t, role, pid) :: :ok
+  def put_process(entry, role, pid), do: put(entry.table, {:process, role}, pid)
+
+  @spec process(t, role) :: pid | nil
+  def process(entry, role), do: get(entry.table, {:process, role})
+
+  @spec put_seed_warnings(t, [Event.t()]) :: :ok
+  def put_seed_warnings(entry, warnings), do: put(entry.table, :seed_warnings, warnings)
+
+  @spec seed_warnings(t) :: [Event.t()]
+  def seed_warnings(entry), do: get(entry.table, :seed_warnings) || []
+
+  defp put(table, key, value) do
+    true = :ets.insert(table, {key, value})
+    :ok
+  rescue
+    ArgumentError -> :ok
+  end
+
+  defp get(table, key) do
+    :ets.lookup_element(table, key, 2)
+  rescue
+    ArgumentError -> nil
+  end
+end

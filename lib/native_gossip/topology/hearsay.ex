@@ -1,0 +1,78 @@
+defmodule NativeGossip.Topology.Hearsay do
+  @moduledoc false
+  # Connected nodes tell each other where a node is. With one common seed, most nodes never hear each other.
+
+  alias NativeGossip.Native
+  alias NativeGossip.Options.Address
+  alias NativeGossip.Topology.{Deadline, Directory, Distribution}
+
+  # In ms. Peers are asked in turn, since asking all at once would take N³ messages when N nodes start.
+  @peer_head_start 100
+  @round_timeout 1_500
+  @port_timeout 500
+
+  @doc "Asks the connected nodes about a node, and passes each answer to `try_place` until that succeeds."
+  @spec ask(node :: String.t(), (Native.place() -> {:ok, result} | {:error, term})) ::
+          {:ok, result} | {:error, term}
+        when result: term
+  def ask(node, try_place) do
+    questions =
+      for peer <- Enum.shuffle(Node.list()), do: fn -> ask_peer(peer, node, try_place) end
+
+    Deadline.first(questions, @peer_head_start, @round_timeout)
+  end
+
+  defp ask_peer(peer, node, try_place) do
+    case :rpc.call(peer, __MODULE__, :tell, [node]) do
+      {addresses, port} when is_list(addresses) -> try_place.(place(peer, addresses, port))
+      _unknown_or_without_this_module -> {:error, :unknown}
+    end
+  end
+
+  # What another node knows may be out of date or out of reach, like the place of a node that is gone.
+  defp place(peer, addresses, port) do
+    addresses = Enum.flat_map(addresses, &seen_from_here(&1, peer))
+    %{addresses: addresses, port: port, source: nil, gone: true, unreachable: false}
+  end
+
+  defp seen_from_here(address, peer) do
+    if Address.loopback?(address),
+      do: List.wrap(Distribution.remote_address(peer)),
+      else: [address]
+  end
+
+  @doc """
+  Returns the addresses of a node and its port, which is 0 if it is unknown. Returns nil if the node is neither heard nor
+  connected. Other versions call this, so keep its name and its format.
+  """
+  @spec tell(node :: String.t()) :: {[:inet.ip_address()], :inet.port_number()} | nil
+  def tell(name) do
+    connected = Enum.find(Node.list(), &(Atom.to_string(&1) == name))
+    addresses = List.wrap(connected && Distribution.remote_address(connected))
+
+    case {heard(name), addresses} do
+      {nil, []} -> nil
+      {nil, _connected} -> {addresses, listening_port(connected)}
+      {place, _any} -> {Enum.uniq(place.addresses ++ addresses), place.port}
+    end
+  end
+
+  defp heard(name) do
+    Directory.all()
+    |> Enum.map(&Native.place(&1.native, name))
+    |> Enum.find(&match?(%{gone: false}, &1))
+  end
+
+  # If the node has dialled us, our connection doesn't show its port. Its own epmd knows it, whatever the firewalls say.
+  defp listening_port(node) do
+    [name, _host] = node |> Atom.to_string() |> String.split("@")
+    arguments = [String.to_charlist(name), {127, 0, 0, 1}]
+
+    case Deadline.within(@port_timeout, fn ->
+           :erpc.call(node, :erl_epmd, :port_please, arguments)
+         end) do
+      {:port, port, _version} -> port
+      _unknown -> 0
+    end
+  end
+end

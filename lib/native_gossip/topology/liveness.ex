@@ -1,0 +1,46 @@
+defmodule NativeGossip.Topology.Liveness do
+  @moduledoc false
+  # Judges a connection for the option `down_after`, from two samples of it. `Watchdog` takes them.
+
+  @enforce_keys [:owner, :socket, :received, :sent, :queued, :heard_ms]
+  defstruct @enforce_keys
+
+  @typedoc """
+    * `owner`: the process that runs the connection. A new connection has another one
+    * `received`: packets so far
+    * `sent`, `queued`: the bytes that the OS has taken so far, and those that wait for it
+    * `heard_ms`: the time since the last heartbeat, or nil if that didn't come from the connection's address
+  """
+  @type t :: %__MODULE__{
+          owner: pid,
+          socket: port | nil,
+          received: non_neg_integer,
+          sent: integer,
+          queued: non_neg_integer,
+          heard_ms: non_neg_integer | nil
+        }
+
+  @doc "For how long there has been no sign of life. That is `silent_ms` if the later sample shows none."
+  @spec silence(before :: t | nil, later :: t, silent_ms :: non_neg_integer) :: non_neg_integer
+  def silence(before, later, silent_ms) do
+    cond do
+      before == nil or before.owner != later.owner -> 0
+      later.received != before.received -> 0
+      # The OS only takes more from a waiting queue if the peer takes more. Our question is behind that queue.
+      before.queued > 0 and later.sent != before.sent -> 0
+      later.heard_ms != nil -> min(later.heard_ms, silent_ms)
+      true -> silent_ms
+    end
+  end
+
+  @doc "An idle peer sends a heartbeat within half the limit, give or take `margin_ms`. A later one is asked."
+  @spec verdict(silent_ms :: integer, limit_ms :: integer, margin_ms :: integer) ::
+          :alive | :ask | :cut
+  def verdict(silent_ms, limit_ms, margin_ms) do
+    cond do
+      silent_ms >= limit_ms -> :cut
+      silent_ms > div(limit_ms, 2) + margin_ms -> :ask
+      true -> :alive
+    end
+  end
+end
