@@ -9,6 +9,9 @@ defmodule NativeGossip.Otp do
   @typedoc "`owner` is the process that runs it, and `received` counts its packets. Some carriers have no `peer`."
   @type connection :: %{owner: pid, received: non_neg_integer, peer: endpoint | nil}
 
+  @typedoc "A TCP port with its file descriptor."
+  @opaque socket :: {port, integer}
+
   # In ms. `global` stands still while it sends to a full connection.
   @global_timeout 500
 
@@ -73,6 +76,32 @@ defmodule NativeGossip.Otp do
   def hidden? do
     by_flag = if :init.get_argument(:hidden) == :error, do: :normal, else: :hidden
     :persistent_term.get({:net_kernel, :publish_type}, by_flag) == :hidden
+  end
+
+  ## Sockets
+
+  @doc "Remembers what `abort/1` needs. A port no longer tells that once it is closing."
+  @spec socket(port) :: socket | nil
+  def socket(port) do
+    or_else(nil, fn ->
+      {:ok, descriptor} = :inet.getfd(port)
+      {port, descriptor}
+    end)
+  end
+
+  @doc """
+  Makes a socket give up its unsent data. A closing port ignores all calls and signals, so this goes through a copy of its
+  descriptor. That is still the port's own as long as the port is listed.
+  """
+  @spec abort(socket) :: :ok
+  def abort({port, descriptor}) do
+    or_else(:ok, fn ->
+      true = port in Port.list()
+      {:ok, copy} = :socket.open(descriptor, %{dup: true})
+      _ = :socket.setopt(copy, {:socket, :linger}, %{onoff: true, linger: 0})
+      _ = :socket.shutdown(copy, :read_write)
+      :ok = :socket.close(copy)
+    end)
   end
 
   ## global

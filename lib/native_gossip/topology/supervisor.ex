@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.Supervisor do
   # Before Elixir 1.15, `Supervisor` has no `auto_shutdown`.
   @behaviour :supervisor
 
-  alias NativeGossip.Topology.{Entry, Loop, Reporter, Seeds, TlsGuard, Watchdog}
+  alias NativeGossip.Topology.{Entry, Loop, Reporter, Seeds, Sweeper, TlsGuard, Watchdog}
 
   @doc "`more` are helpers from higher layers. Like all others, they start with the entry."
   @spec start_link(Entry.t(), more :: [module]) :: Supervisor.on_start()
@@ -23,6 +23,6 @@ defmodule NativeGossip.Topology.Supervisor do
   defp helpers(entry) do
     seeds = if entry.options.seeds == [], do: [], else: [Seeds]
     guard = if TlsGuard.needed?(), do: [TlsGuard], else: []
-    [Watchdog] ++ guard ++ seeds
+    [Watchdog, Sweeper] ++ guard ++ seeds
   end
 end

@@ -38,17 +38,11 @@ defmodule NativeGossip.Topology.TlsGuard do
 
   @impl true
   def handle_info(_timeout, until) do
-    for {node, sender} <- Distribution.senders(), is_pid(sender), Otp.ignores_exit?(sender) do
-      kill(node, sender)
+    for {_node, sender} <- Distribution.senders(), is_pid(sender), Otp.ignores_exit?(sender) do
+      Process.exit(sender, :kill)
     end
 
     {:noreply, until, if(now() < until, do: @hurried_tick_ms, else: @tick_ms)}
-  end
-
-  # A killed socket drops its unsent data, for which the VM would otherwise wait when it stops.
-  defp kill(node, sender) do
-    for {_node, socket} <- Distribution.sockets([node]), do: Process.exit(socket, :kill)
-    Process.exit(sender, :kill)
   end
 
   defp now, do: System.monotonic_time(:millisecond)
