@@ -10,7 +10,7 @@
 //! | 6 | `Up` | `Turn` | `Up`, with no recheck before the next report |
 //! | 7 | any | `Connected` | `Up` |
 //! | 8 | any | `Unreachable` | `Idle` |
-//! | 9 | `Up` | `Restarted` | `Up`, in doubt |
+//! | 9 | `Up` | `Restarted` | `Up`, in doubt for a second |
 //! | 10 | `Up`, in doubt | `Ended`, since the connection closed | `Queued`, as in row 1 |
 //! | 11 | any but `Idle` | `Ended`, since this host has moved | `Queued`, as in row 1 |
 //! | 12 | any | `Ended` | `Idle` |
@@ -25,6 +25,9 @@ use crate::{
     model::{DisconnectReason, status::Problem},
     util::Time,
 };
+
+/// A rebooted host resets the connection within this time, once we send something.
+const DOUBT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum State {
@@ -41,8 +44,8 @@ pub(super) struct Up {
     since: Time,
     /// Whether the end of the connection will be reported.
     is_watched: bool,
-    /// The peer has restarted, so its host may have rebooted and forgotten the connection.
-    is_doubted: bool,
+    /// The peer has just restarted, so its host may have rebooted and forgotten the connection.
+    doubted_until: Time,
     recheck: Recheck,
 }
 
@@ -160,15 +163,17 @@ impl Connection {
             // Row 7.
             (_, Input::Connected { is_watched, recheck }) => {
                 let since = self.up().map_or(now, |up| up.since);
-                State::Up(Up { since, is_watched, is_doubted: false, recheck })
+                State::Up(Up { since, is_watched, doubted_until: Time::ZERO, recheck })
             }
             // Row 8.
             (_, Input::Unreachable) => Idle,
             // Row 9.
-            (State::Up(up), Input::Restarted) => State::Up(Up { is_doubted: true, ..up }),
+            (State::Up(up), Input::Restarted) => State::Up(Up { doubted_until: now + DOUBT, ..up }),
             // Rows 10 and 11. We know where the peer is, so there is no need to hear it first.
-            (State::Up(Up { is_doubted: true, .. }), Input::Ended(Closed))
-            | (Queued(_) | Dialling | State::Up(_), Input::Ended(Moved)) => {
+            (State::Up(up), Input::Ended(Closed)) if now < up.doubted_until => {
+                self.queued(now, Duration::ZERO)
+            }
+            (Queued(_) | Dialling | State::Up(_), Input::Ended(Moved)) => {
                 self.queued(now, Duration::ZERO)
             }
             // Row 12.

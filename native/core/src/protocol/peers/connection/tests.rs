@@ -75,3 +75,10 @@ fn a_peer_that_left_is_not_missed() {
     assert_eq!(after(&[CONNECTED, CLOSED]).lost_at(), Some(millis(1000)));
     assert_eq!(after(&[CONNECTED, Input::Ended(DisconnectReason::Left)]).lost_at(), None);
 }
+
+#[test]
+fn a_connection_that_outlasts_the_restart_of_its_peer_ends_like_any_other() {
+    let mut connection = after(&[CONNECTED, Input::Restarted]);
+    connection.apply(millis(2000), CLOSED);
+    assert_eq!(connection.turn(), None);
+}
