@@ -79,7 +79,7 @@ defmodule NativeGossip.Faults.PanicTest do
     Await.until(
       "their attempts are reported on",
       state,
-      &(&1.connector.attempts == %{})
+      &(&1.connections.connector.attempts == %{})
     )
 
     assert Beam.call(beam, Inside, :strategy, [:lan]) == strategy

@@ -35,7 +35,8 @@ defmodule NativeGossip.Network.CandidatesTest do
     Beam.call(beam, NativeGossip.Topology.Distribution, :remote_address, [peer.name])
   end
 
-  test "the address of the name goes first", context do
+  # The name leads into a VPN, and the heartbeats come from the LAN.
+  defp start_with_vpn(context) do
     Namespace.ip(context.here.enter, ["route add 10.99.0.2 dev eth0"])
     Namespace.ip(context.there.enter, ["addr add 10.99.0.2/32 dev lo"])
     one = start(context.here)
@@ -43,9 +44,36 @@ defmodule NativeGossip.Network.CandidatesTest do
     # On a busy machine, the native resolver may take longer than it is given.
     Beam.call(one, :inet_db, :set_lookup, [[:file]])
     Beam.call(one, :inet_db, :add_host, [{10, 99, 0, 2}, [~c"room2"]])
+    one
+  end
+
+  test "the address of the name goes first, also after a call to the peer while it was down",
+       context do
+    one = start_with_vpn(context)
+
+    for _start <- 1..2 do
+      other = start(context.there)
+      Mesh.await([one, other])
+      assert dialled(one, other) == {10, 99, 0, 2}
+
+      Beam.stop(other)
+      Mesh.await_none([one])
+      assert Beam.call(one, Node, :ping, [other.name]) == :pang
+    end
+  end
+
+  test "it also goes first after attempts that no address accepted, and the log shows it",
+       context do
+    one = start_with_vpn(context)
+    Filter.refuse_connections(context.there)
     other = start(context.there)
+    Await.until("several have failed", fn -> Lan.status(one).counters.announced end, &(&1 >= 3))
+
+    Filter.clear(context.there)
     Mesh.await([one, other])
     assert dialled(one, other) == {10, 99, 0, 2}
+    logged? = &(&1 =~ "connected to :app@room2 at 10.99.0.2")
+    Await.until("it is logged", fn -> Enum.join(Lan.lines(one)) end, logged?)
   end
 
   for {wrong, address} <- [
@@ -70,19 +98,6 @@ defmodule NativeGossip.Network.CandidatesTest do
 
     Mesh.await_answers([one, third, start(context.there, args)])
     assert Lan.losses(one) ++ Lan.losses(third) == []
-  end
-
-  test "a candidate that failed isn't dialled again while another one works", context do
-    File.write!(context.hosts, "10.77.0.99 room2\n")
-    [one, other] = beams = [start(context.here), start(context.there)]
-    Mesh.await(beams)
-    Await.until("it has seen that", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
-
-    answer = Beam.call(one, NativeGossip.Epmd, :address_please, [~c"app", ~c"room2", :inet])
-    assert elem(answer, 1) == {10, 77, 0, 2}
-
-    Beam.call(one, Node, :disconnect, [other.name])
-    Mesh.await_answers(beams)
   end
 
   test "a name is used as soon as it resolves", context do
@@ -115,6 +130,6 @@ defmodule NativeGossip.Network.CandidatesTest do
     status = Await.until("it is probed", fn -> "#{Lan.status(one)}" end, &(&1 =~ "tried"))
     assert status =~ "10.77.0.3:9100 [port_refused]"
     assert status =~ "10.77.0.2:9100 [port_refused]"
-    assert status =~ "10.77.0.2:4369 [epmd_refused]"
+    assert status =~ "10.77.0.3:4369 [name_unregistered]"
   end
 end

@@ -2,8 +2,8 @@ defmodule NativeGossip.Network.DownAfterTest do
   @moduledoc "The option `down_after`, with ticks that never time out."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh, Patience}
-  alias NativeGossip.Test.{Lan, Network}
+  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace, Patience}
+  alias NativeGossip.Test.{Lan, Load, Network}
   alias NativeGossip.Test.Network.Filter
 
   @no_ticks ~w(-kernel net_ticktime 3600)
@@ -58,6 +58,41 @@ defmodule NativeGossip.Network.DownAfterTest do
     Beam.call(other, Code, :eval_string, [@saturate])
     await_unheard(one)
     assert Lan.losses(one) == []
+  end
+
+  test "a peer without heartbeats stays while it takes data over a slow link", %{network: network} do
+    {[host, _], [one, other]} = pair(network)
+
+    Namespace.run(
+      host.enter,
+      ~w(tc qdisc add dev eth0 root tbf rate 2mbit burst 64k latency 100ms)
+    )
+
+    Filter.drop_udp(host, :input, 45_892)
+
+    # The question for a sign of life waits behind 10 MB.
+    Beam.call(one, Code, :eval_string, [
+      "spawn(fn -> for _ <- 1..100, do: send({:nobody, #{inspect(other.name)}}, <<0::800_000>>) end)"
+    ])
+
+    Load.await_stuck(one)
+    await_unheard(one)
+    assert Lan.losses(one) == []
+  end
+
+  test "heartbeats on a second network don't keep a dead connection", %{network: network} do
+    hosts = Enum.map(1..2, &Lan.host(network, &1, lans: [0, 1]))
+    [one, other] = beams = Enum.map(hosts, &Lan.room(&1, args: @no_ticks))
+    Enum.each(beams, &Lan.child(&1, down_after: Patience.ms(@down_after)))
+    Mesh.await(beams)
+    Load.stream(one, other)
+
+    {10, lan, 0, _} =
+      Beam.call(one, NativeGossip.Topology.Distribution, :remote_address, [other.name])
+
+    Namespace.ip(hd(hosts).switch.enter, ["link set veth#{lan - 77}-1 nomaster"])
+    Mesh.await_answers(beams)
+    Load.await_stop(one)
   end
 
   test "a node that was frozen doesn't blame its peer", %{network: network} do

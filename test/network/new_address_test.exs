@@ -3,36 +3,32 @@ defmodule NativeGossip.Network.NewAddressTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
-  alias NativeGossip.Test.{Lan, Tls}
+  alias NativeGossip.Test.Lan
   alias NativeGossip.Test.Network.Interface
 
   @no_ticks ~w(-kernel net_ticktime 3600)
 
-  defp cluster(network, arguments, options \\ []) do
+  defp cluster(network, options \\ []) do
     hosts = Enum.map(1..3, &Lan.host(network, &1))
 
-    beams =
-      for host <- hosts, do: Lan.child(Lan.room(host, args: @no_ticks ++ arguments), options)
+    beams = for host <- hosts, do: Lan.child(Lan.room(host, args: @no_ticks), options)
 
     Mesh.await(beams)
     Await.until("it knows its peers", fn -> Lan.status(hd(beams)).peers end, &(&1.connected == 2))
     {hd(hosts), beams}
   end
 
-  for carrier <- [:tcp, :tls] do
-    @tag :tmp_dir
-    test "the cluster answers again over #{carrier}", %{network: network, tmp_dir: folder} do
-      arguments = if unquote(carrier == :tls), do: Tls.arguments(folder), else: []
-      {host, [moved | _] = beams} = cluster(network, arguments)
-      Interface.renumber(host, "10.77.0.77")
+  test "a lease that replaces a link-local address replaces its connections", %{network: network} do
+    hosts = for n <- 1..2, do: Lan.host(network, n, address: "169.254.7.#{n}")
+    beams = for host <- hosts, do: Lan.child(Lan.room(host, args: @no_ticks))
+    Mesh.await(beams)
 
-      Await.until("it is logged", fn -> "#{Lan.lines(moved)}" end, &(&1 =~ "has a new address"))
-      Mesh.await_answers(beams)
-    end
+    for host <- hosts, do: Interface.renumber(host, host.address)
+    Mesh.await_answers(beams)
   end
 
   test "the topology's disconnect is used", %{network: network} do
-    {host, [moved | others]} = cluster(network, [], disconnect: {:persistent_term, :erase, []})
+    {host, [moved | others]} = cluster(network, disconnect: {:persistent_term, :erase, []})
     for other <- others, do: Beam.call(moved, :persistent_term, :put, [other.name, true])
     Interface.renumber(host, "10.77.0.77")
 
@@ -45,7 +41,7 @@ defmodule NativeGossip.Network.NewAddressTest do
   end
 
   test "an address that is gone and comes back cuts nothing", %{network: network} do
-    {host, [one | _] = beams} = cluster(network, [])
+    {host, [one | _] = beams} = cluster(network)
     Enum.each(beams, &Lan.count_losses/1)
     Namespace.ip(host.enter, ["address flush dev eth0"])
     Await.until("it is noticed", fn -> Lan.warnings(one) end, &(:loopback_only in &1))

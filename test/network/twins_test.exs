@@ -19,6 +19,9 @@ defmodule NativeGossip.Network.TwinsTest do
 
   test "the newer one says for whom it waits, and harms no other node", %{new: new} = context do
     Lan.await_heartbeats(new, 30)
+
+    # Its application calls the peers.
+    for other <- context.others, do: assert(Beam.call(new, Node, :ping, [other.name]) == :pang)
     assert Beam.connected(new) == []
 
     for text <- ["#{Lan.status(new)}", Enum.join(Lan.lines(new, :warning), "\n")],

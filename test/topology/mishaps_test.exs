@@ -60,7 +60,7 @@ defmodule NativeGossip.MishapsTest do
   end
 
   defp spoil(strategy) do
-    :sys.replace_state(strategy, &%{&1 | connector: "spoiled"})
+    :sys.replace_state(strategy, &%{&1 | connections: "spoiled"})
     send(strategy, {:gossip_peer, node()})
   end
 
@@ -99,7 +99,7 @@ defmodule NativeGossip.MishapsTest do
     log =
       capture_log(fn ->
         send(strategy, {:gossip_peer, :a@b})
-        attempts = fn -> map_size(:sys.get_state(strategy).connector.attempts) end
+        attempts = fn -> map_size(:sys.get_state(strategy).connections.connector.attempts) end
         Await.until("it has ended", attempts, &(&1 == 0))
       end)
 

@@ -42,7 +42,7 @@ defmodule NativeGossip.Topology.Sweeper do
   def handle_info(_stray, state), do: {:noreply, state}
 
   @impl true
-  def terminate(_reason, state), do: Enum.each(state.ended, &Otp.abort/1)
+  def terminate(_reason, state), do: Enum.each(follow(state).ended, &Otp.abort/1)
 
   # A node may have a new connection by the time that we read its :nodedown, so this compares senders and not names.
   defp follow(state) do

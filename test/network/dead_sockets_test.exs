@@ -1,0 +1,64 @@
+for carrier <- [:tcp, :tls] do
+  defmodule Module.concat(NativeGossip.Network.DeadSocketsTest, String.upcase("#{carrier}")) do
+    @moduledoc "Nothing waits for a socket that holds data for a host that is gone. Erlang's ticks never time out here."
+    use NativeGossip.Test.LanCase
+
+    alias NativeGossip.Dev.{Await, Beam, Mesh, Patience}
+    alias NativeGossip.Test.{Lan, Load, Network, Tls}
+    alias NativeGossip.Test.Network.Interface
+
+    @moduletag :tmp_dir
+
+    setup %{network: network, tmp_dir: folder} do
+      tls = if unquote(carrier == :tls), do: Tls.arguments(folder), else: []
+      hosts = Enum.map(1..3, &Lan.host(network, &1))
+
+      %{
+        hosts: hosts,
+        beams: Enum.map(hosts, &Lan.room(&1, args: ~w(-kernel net_ticktime 3600) ++ tls))
+      }
+    end
+
+    defp join(beams, options) do
+      Enum.each(beams, &Lan.child(&1, options))
+      Mesh.await(beams)
+
+      Await.until(
+        "all are heard",
+        fn -> Enum.map(beams, &Lan.status(&1).peers.connected) end,
+        &(&1 == [2, 2, 2])
+      )
+    end
+
+    test "after a new address, the cluster answers again and both sides can stop", context do
+      %{hosts: [host | _], beams: [moved, other, _third] = beams} = context
+      join(beams, [])
+      Load.stream(moved, other)
+      Load.stream(other, moved)
+
+      Network.split(context.network, [host])
+      Enum.each([moved, other], &Load.await_stuck/1)
+      Network.heal(context.network, [host])
+      Interface.renumber(host, "10.77.0.77")
+
+      Await.until("it is logged", fn -> "#{Lan.lines(moved)}" end, &(&1 =~ "has a new address"))
+      Mesh.await_answers(beams)
+      Enum.each([other, moved], &Load.await_stop/1)
+    end
+
+    test "down_after cuts only the dead host, and the node can stop", context do
+      %{hosts: [_, _, host], beams: [one, healthy, dead] = beams} = context
+      join(beams, down_after: Patience.ms(6_000))
+      Lan.count_losses(healthy)
+      Load.stream(one, dead)
+
+      Network.split(context.network, [host])
+      Load.await_stuck(one)
+
+      Mesh.await([one, healthy])
+      assert Beam.call(one, :sys, :statistics, [:net_kernel, :get]) == {:ok, :no_statistics}
+      assert Lan.losses(healthy) == [dead.name]
+      Load.await_stop(one)
+    end
+  end
+end

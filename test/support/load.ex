@@ -1,0 +1,51 @@
+defmodule NativeGossip.Test.Load do
+  @moduledoc "Traffic on a node's connections. An idle connection hides most faults."
+
+  alias NativeGossip.Dev.{Await, Beam, OsProcess}
+
+  @doc "Makes the node send up to 2 MB a second to another one, whenever they are connected."
+  @spec stream(Beam.t(), Beam.t()) :: pid
+  def stream(from, to),
+    do: Beam.call(from, Kernel, :spawn, [__MODULE__, :send_forever, [to.name]])
+
+  @doc false
+  @spec send_forever(node) :: no_return
+  def send_forever(node) do
+    _ = :erlang.send({:nobody, node}, :binary.copy("x", 20_000), [:noconnect])
+    Process.sleep(10)
+    send_forever(node)
+  end
+
+  @doc "Waits until a socket of the node holds data that the OS doesn't take."
+  @spec await_stuck(Beam.t()) :: true
+  def await_stuck(beam) do
+    Await.until("its data is stuck", fn -> Beam.call(beam, __MODULE__, :stuck?, []) end, & &1)
+  end
+
+  @doc false
+  @spec stuck?() :: boolean
+  def stuck? do
+    Enum.any?(Port.list(), fn port ->
+      Port.info(port, :name) == {:name, ~c"tcp_inet"} and
+        match?({:queue_size, bytes} when bytes > 10_000, Port.info(port, :queue_size))
+    end)
+  end
+
+  @doc "Stops the node as SIGTERM does: first its application, then the VM, which waits for all sockets to send their data."
+  @spec await_stop(Beam.t()) :: false
+  def await_stop(beam) do
+    Process.unlink(beam.peer)
+    :ok = Beam.call(beam, __MODULE__, :stop, [])
+    Await.until("it has stopped", fn -> OsProcess.alive?(beam.os_pid) end, &not/1)
+  end
+
+  @doc false
+  @spec stop() :: :ok
+  def stop do
+    [lan: strategy] = NativeGossip.topologies()
+    {:parent, cluster_supervisor} = Process.info(strategy, :parent)
+    {:parent, application_supervisor} = Process.info(cluster_supervisor, :parent)
+    Supervisor.stop(application_supervisor)
+    :init.stop()
+  end
+end

@@ -1,0 +1,41 @@
+defmodule NativeGossip.Topology.RouteTest do
+  use ExUnit.Case, async: true
+
+  alias NativeGossip.Topology.Route
+
+  @vpn {10, 8, 0, 6}
+  @lan {10, 0, 0, 6}
+  @ipv6 {0xFD00, 0, 0, 0, 0, 0, 0, 6}
+  @place %{addresses: [@lan, @ipv6], port: 9100, source: @lan, gone: false, unreachable: false}
+
+  test "Erlang's way is always tried, and first if the peer is gone" do
+    assert Route.ways(@place) == [:heartbeats, :erlang]
+    assert [:erlang | _] = Route.ways(%{@place | gone: true})
+  end
+
+  test "the address of the name comes before the proven ones of the carrier's family" do
+    assert Route.candidates(@vpn, @place, :inet) == [{@vpn, 9100}, {@lan, 9100}]
+    assert Route.candidates(@lan, @place, :inet) == [{@lan, 9100}]
+    assert Route.candidates(nil, @place, :inet6) == [{@ipv6, 9100}]
+  end
+
+  test "a source that isn't proven is no candidate, and epmd stands in for a missing port" do
+    assert Route.candidates(@vpn, %{@place | addresses: [], port: 0}, :inet) == [{@vpn, :epmd}]
+  end
+
+  test "an address only loses its place if it accepted a dial that failed" do
+    candidates = Route.candidates(@vpn, @place, :inet)
+    failed = %{@place | unreachable: true}
+
+    assert Route.demote(candidates, @vpn, failed) == Enum.reverse(candidates)
+    assert Route.demote(candidates, nil, failed) == candidates
+    assert Route.demote(candidates, @vpn, @place) == candidates
+  end
+
+  test "a peer is heard at its source and at its proven addresses" do
+    assert Route.heard_at?(%{@place | addresses: []}, @lan)
+    assert Route.heard_at?(@place, @ipv6)
+    refute Route.heard_at?(@place, @vpn)
+    refute Route.heard_at?(%{@place | source: nil}, nil)
+  end
+end
