@@ -1,7 +1,7 @@
 defmodule NativeGossip.DashboardPage do
   @moduledoc """
   A page for Phoenix LiveDashboard with the open findings, a picture of the cluster, and the peers of the selected node.
-  Add it to the `live_dashboard` that your router already has:
+  Add it to your router's `live_dashboard`. A generated app only has one in development: see [Phoenix](phoenix.md#the-page).
 
       live_dashboard "/dashboard",
         metrics: MyAppWeb.Telemetry,

@@ -15,6 +15,10 @@ defmodule NativeGossip.Otp do
   # In ms. `global` stands still while it sends to a full connection.
   @global_timeout 500
 
+  # How long to wait for net_kernel to note a new connection: a second at most.
+  @settle_tries 200
+  @settle_pause 5
+
   ## net_kernel
 
   @doc "The module that finds the address and the port of a node."
@@ -25,12 +29,24 @@ defmodule NativeGossip.Otp do
 
   @doc "The connection to a node, also while a new one waits to replace it. This asks its owner, and not net_kernel."
   @spec connection(node) :: connection | nil
-  def connection(node) do
-    or_else(nil, fn ->
-      {:ok, info} = :net_kernel.node_info(node)
-      %{state: state, owner: owner, in: received, address: address} = Map.new(info)
-      if state in [:up, :up_pending], do: %{owner: owner, received: received, peer: peer(address)}
-    end)
+  def connection(node), do: or_else(nil, fn -> read_connection(node, @settle_tries) end)
+
+  defp read_connection(node, tries) do
+    {:ok, info} = :net_kernel.node_info(node)
+    %{state: state, owner: owner, in: received, address: address} = Map.new(info)
+
+    cond do
+      state in [:up, :up_pending] ->
+        %{owner: owner, received: received, peer: peer(address)}
+
+      # A node is listed a moment before net_kernel learns that.
+      tries > 0 and node in Node.list(:connected) ->
+        Process.sleep(@settle_pause)
+        read_connection(node, tries - 1)
+
+      true ->
+        nil
+    end
   end
 
   defp peer({:net_address, {address, port}, _host, _protocol, _family})

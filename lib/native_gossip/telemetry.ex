@@ -49,7 +49,9 @@ defmodule NativeGossip.Telemetry do
   | `failing`, `missing`, `of`, `some` | how many seeds or interfaces fail, out of how many, and the first three |
   | `awaited`, `outcome`, `alive` | the `:nodes` option, `:ok` or `:error`, and whether this node has a name |
   | `connected`, `absent`, `heard`, `waited_ms` | see `NativeGossip.await/2` |
-  | `option`, `suggestion`, `expected` | a key of the config, the option that it resembles, and whether a missing name or secret seems intended |
+  | `option`, `suggestion` | a key of the config, and the option that it resembles |
+  | `expected` | whether it is probably harmless, and so only an info: a missing name or secret, a seed that isn't listed yet, or multicast that fails on a node with seeds |
+  | `heartbeats_arrive` | if ticks timed out, whether the peer was still heard |
   | `loops`, `schedulers` | the number of topologies and of dirty IO schedulers |
   """
 

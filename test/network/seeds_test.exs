@@ -5,7 +5,7 @@ defmodule NativeGossip.Network.SeedsTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Inside, Mesh}
+  alias NativeGossip.Dev.{Await, Beam, Inside, Mesh, Namespace}
   alias NativeGossip.Topology.Seeds
   alias NativeGossip.Test.Lan
   alias NativeGossip.Test.Network.{Filter, Host}
@@ -42,7 +42,29 @@ defmodule NativeGossip.Network.SeedsTest do
     look_up(first)
     Mesh.await(beams)
     assert "resolved the seed app.test to 10.77.0.3" in Lan.lines(first, :info)
-    assert Enum.count(Lan.lines(first, :warning), &(&1 =~ "[seed_unresolved]")) == 1
+    assert Enum.count(Lan.lines(first, :info), &(&1 =~ "[seed_unresolved]")) == 1
+  end
+
+  test "a host that can't send multicast has no warning while seeds reach its peers", %{
+    hosts: hosts
+  } do
+    [host, other_host, _] = hosts
+
+    Namespace.run(host.enter, [
+      "nft",
+      "add table ip f; add chain ip f out { type filter hook output priority 0; }; " <>
+        "add rule ip f out ip daddr 224.0.0.0/4 drop"
+    ])
+
+    [one, other] = beams = beams([host, other_host])
+    Lan.join(one, seeds: ["10.77.0.2"])
+    Await.until("it is alone", fn -> Lan.warnings(one) end, &(:send_by in &1))
+
+    Lan.join(other, [])
+    Mesh.await(beams)
+    findings = fn -> Enum.map(Lan.status(one).findings, &{&1.code, &1.level}) end
+    Await.until("it is an info", findings, &(&1 == [send_by: :info]))
+    assert Lan.doctor(one).findings == []
   end
 
   # As users' nodes do, they connect to whom their neighbours know.

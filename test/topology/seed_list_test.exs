@@ -10,31 +10,49 @@ defmodule NativeGossip.Topology.SeedListTest do
   defp list(seeds), do: %SeedList{seeds: Options.validate!([seeds: seeds], :seeds).seeds}
 
   # Learns the first answer that comes. The name "hangs" never gets one.
-  defp answer(list, answer, timeout \\ :infinity) do
-    resolver = fn name, :inet ->
+  defp answer(list, answer, options \\ []) do
+    resolver = fn name, _family ->
       if name == ~c"hangs", do: Process.sleep(:infinity), else: answer
     end
 
-    [{name, answer}] = list |> SeedList.look_up(:inet, resolver, timeout) |> Enum.take(1)
-    list |> SeedList.learn(name, answer) |> elem(1)
+    answers = SeedList.look_up(list, :inet, resolver, options[:timeout] || :infinity)
+    [{name, answer}] = Enum.take(answers, 1)
+    list |> SeedList.learn(name, answer, options[:at] || 0) |> elem(1)
   end
 
-  test "each address is a target once per port, and a slow name delays no other" do
+  test "each seed has its own targets, and a slow name delays no other" do
     list = list(["hangs", "app:1", "10.0.0.1:1", "app:2"])
-    assert SeedList.targets(list) == {[{@app, 1}], []}
+    assert SeedList.targets(list) == [[{@app, 1}]]
 
     assert SeedList.targets(answer(list, {:ok, [@db, @app, @db]})) ==
-             {[{@app, 1}, {@db, 1}, {@app, 2}, {@db, 2}], []}
+             [[{@app, 1}], [{@app, 1}, {@db, 1}], [{@app, 2}, {@db, 2}]]
   end
 
-  test "a name that stops resolving keeps its addresses, and is retried sooner" do
+  test "a name that stops resolving keeps its addresses" do
     list = answer(list("app:1"), {:ok, [@app]})
 
-    for failure <- [{:error, :nxdomain}, {:ok, []}, {:ok, [{0xFD00, 0, 0, 0, 0, 0, 0, 1}]}] do
+    for {failure, reason} <- [
+          {{:error, :nxdomain}, :nxdomain},
+          {{:ok, []}, :nxdomain},
+          {{:ok, [{0xFD00, 0, 0, 0, 0, 0, 0, 1}]}, :other_family}
+        ] do
       failed = answer(list, failure)
-      assert {[{@app, 1}], [seed_unresolved: %{name: "app"}]} = SeedList.targets(failed)
-      assert SeedList.pause(failed, [@app]) == 5_000
-      assert SeedList.targets(answer(failed, {:ok, [@db]})) == {[{@db, 1}], []}
+      assert SeedList.targets(failed) == [[{@app, 1}]]
+      assert [seed_unresolved: %{name: "app", reason: ^reason}] = SeedList.warnings(failed)
+
+      repaired = answer(failed, {:ok, [@db]})
+      assert {SeedList.targets(repaired), SeedList.warnings(repaired)} == {[[{@db, 1}]], []}
+    end
+  end
+
+  test "for 15 s, a name that doesn't resolve is an info and is tried every second" do
+    first = answer(list("app"), {:error, :nxdomain})
+
+    for {at, level, pause} <- [{14_999, :info, 1_000}, {15_000, :warning, 5_000}] do
+      list = answer(first, {:error, :nxdomain}, at: at)
+      [seed_unresolved: fields] = SeedList.warnings(list)
+      assert NativeGossip.Events.level(:seed_unresolved, fields) == level
+      assert SeedList.pause(list, []) == pause
     end
   end
 
@@ -44,16 +62,17 @@ defmodule NativeGossip.Topology.SeedListTest do
   end
 
   test "a resolver that hangs or crashes resolves nothing" do
-    assert {[], [seed_unresolved: _]} = SeedList.targets(answer(list("app"), {:ok, :not_a_list}))
+    assert [seed_unresolved: _] = SeedList.warnings(answer(list("app"), {:ok, :not_a_list}))
 
-    assert SeedList.targets(answer(list("hangs"), nil, 1)) ==
-             {[], [seed_unresolved: %{name: "hangs", reason: :timeout}]}
+    assert [seed_unresolved: %{name: "hangs", reason: :timeout}] =
+             SeedList.warnings(answer(list("hangs"), nil, timeout: 1))
   end
 
   test "only 256 targets are used, starting with the configured addresses" do
     many = for a <- 0..3, b <- 0..99, do: {10, 0, a, b}
     list = answer(list(["app", "10.1.0.1"]), {:ok, many})
-    assert {[{{10, 1, 0, 1}, _port} | rest], [seeds_cut: _]} = SeedList.targets(list)
+    assert [[{{10, 1, 0, 1}, _port}], rest] = SeedList.targets(list)
     assert length(rest) == 255
+    assert [seeds_cut: _] = SeedList.warnings(list)
   end
 end

@@ -153,7 +153,7 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   defp of_status(:gone, nodes, _map) do
     for {ms, names} <- Enum.group_by(nodes, & &1.lost_ms, & &1.name) do
-      since = ms && ", for #{Words.span(ms)} and without a goodbye"
+      since = ms && " #{Words.span(ms)} ago, without a goodbye"
       Finding.new(:gone, others: names, since: since, lost_ms: ms)
     end
   end

@@ -19,20 +19,24 @@ defmodule NativeGossip.ClusterMap.Outline do
     mentions = Enum.frequencies(warned)
 
     map.nodes
-    |> Enum.filter(&(&1.status != :gone or &1.lost_ms))
+    |> Enum.filter(&shown?/1)
     |> Enum.sort_by(&{&1.name != map.node, &1.lost_ms == nil, -Map.get(mentions, &1.name, 0)})
     |> Enum.take(@drawn)
     |> Enum.sort_by(& &1.name)
   end
 
+  defp shown?(node), do: node.status != :gone or node.lost_ms != nil
+
   @spec summary(ClusterMap.t()) :: String.t()
   def summary(map) do
-    present = Enum.count(map.nodes, &(&1.status != :gone))
+    total = Enum.count(map.nodes, &shown?/1)
+    lost = Enum.count(map.nodes, &(&1.lost_ms != nil))
     answered = Enum.count(map.nodes, &(&1.status == :answered))
-    drawn = if present > @drawn, do: ", #{@drawn} drawn"
+    gone = if lost > 0, do: ", #{lost} gone"
+    drawn = if total > @drawn, do: ", #{@drawn} drawn"
 
     printable(
-      "#{map.topology}: #{count(present, "node")}, #{answered} answered#{drawn}. " <>
+      "#{map.topology}: #{count(total, "node")}, #{answered} answered#{gone}#{drawn}. " <>
         "Asked by #{map.node}, #{DateTime.truncate(map.at, :second)}"
     )
   end

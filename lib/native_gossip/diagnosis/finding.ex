@@ -107,6 +107,10 @@ defmodule NativeGossip.Finding do
 
   defp reason(text) when is_binary(text), do: text |> String.split() |> Enum.join(" ")
 
+  # Erlang's resolver doesn't tell these two apart.
+  defp reason(:nxdomain), do: "the name is unknown, or no name server answers"
+  defp reason(:other_family), do: "it only has addresses of the other IP family"
+
   defp reason(posix) when is_atom(posix) do
     case :inet.format_error(posix) do
       ~c"unknown POSIX error" ++ _ -> "#{posix}"

@@ -25,7 +25,7 @@ defmodule NativeGossip.Probe do
     @moduledoc false
     defstruct ~w(at ours domain name host address heard_from epmd_port epmd_module port)a ++
                 ~w(answered_as published? obstacle reason resolver took_ms status said)a ++
-                ~w(family proto_dist fixed_port? heard_on routed_on pair)a ++
+                ~w(family proto_dist fixed_port? heard_on routed_on on_link? link_local_only? pair)a ++
                 [timeout_ms: 7_000, registered: [], addresses: [], tried: []]
   end
 
@@ -105,6 +105,11 @@ defmodule NativeGossip.Probe do
   def finding(%Result{node: node, cause: cause, facts: facts}) do
     ports = %{epmd: {facts.address, facts.epmd_port}, endpoint: {facts.address, facts.port}}
     facts = facts |> Map.from_struct() |> Map.merge(ports) |> Map.put(:node, node)
+    facts = Map.put(facts, :heard?, facts.heard_from != nil)
+
+    facts =
+      Map.put(facts, :ipv6?, facts.family == :inet6 or tuple_size(facts.heard_from || {}) == 8)
+
     obstacle = facts.obstacle && Finding.new(facts.obstacle, facts).seen
     missing = if cause == :unstable, do: "no lasting connection", else: "no connection"
     finding = Finding.new(cause, %{facts | obstacle: obstacle})

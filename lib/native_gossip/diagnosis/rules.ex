@@ -47,7 +47,12 @@ defmodule NativeGossip.Diagnosis.Rules do
   def level(:packets_refused, %{cause: cause}), do: elem(Table.row(cause), 1)
   def level(:clock_moved, %{off_ms: 0}), do: :info
   def level(:cluster_awaited, fields) when fields.outcome == :ok when not fields.alive, do: :info
-  def level(:node_unnamed, %{expected: true}), do: :info
+
+  def level(name, %{expected: true})
+      when name in [:node_unnamed, :seed_unresolved, :fault_raised],
+      do: :info
+
+  def level(:option_warning, %{warning: :no_seeds}), do: :info
 
   def level(:option_warning, %{warning: :local_only} = fields),
     do: if(fields[:expected] == false, do: :warning, else: :info)
@@ -61,7 +66,12 @@ defmodule NativeGossip.Diagnosis.Rules do
   def of_event({name, fields}) when name in [:packets_refused, :option_warning],
     do: %{Finding.new(fields[:cause] || fields.warning, fields) | level: level(name, fields)}
 
-  def of_event({:fault_raised, fault}), do: Finding.new(fault.fault, explain(fault))
+  def of_event({:fault_raised, fault}),
+    do: %{Finding.new(fault.fault, explain(fault)) | level: level(:fault_raised, fault)}
+
+  def of_event({:seed_unresolved, fields}),
+    do: %{Finding.new(:seed_unresolved, fields) | level: level(:seed_unresolved, fields)}
+
   def of_event({:twin_awaited, fields}), do: Finding.new(:twin, Map.put(fields, :waiting, true))
   def of_event({:peer_unreachable, fields}), do: Finding.new(:not_connected, fields)
   def of_event({:connect_failed, fields}), do: Probe.finding(fields.probe)
@@ -74,7 +84,7 @@ defmodule NativeGossip.Diagnosis.Rules do
       do: Finding.new(:clock, [node: node] ++ clock(off_ms))
 
   def of_event({name, fields})
-      when name in [:name_shared, :cookie_weak, :seed_unresolved, :seeds_cut],
+      when name in [:name_shared, :cookie_weak, :seeds_cut],
       do: Finding.new(name, fields)
 
   def of_event(_event), do: nil
@@ -85,6 +95,19 @@ defmodule NativeGossip.Diagnosis.Rules do
     Map.merge(fault, %{wanted: wanted, text: text})
   end
 
+  defp explain(%{fault: code, group: group} = fault)
+       when code in [:no_interface, :loopback_only] do
+    other_family = group |> Address.family() |> Address.other_family()
+
+    usable? =
+      &(not Address.loopback?(&1.address) and not Address.link_local?(&1.address) and
+          :running in &1.flags)
+
+    if Enum.any?(Address.interfaces(other_family), usable?),
+      do: Map.put(fault, :host_family, other_family),
+      else: fault
+  end
+
   defp explain(fault), do: fault
 
   defp clock(off_ms),
@@ -93,7 +116,8 @@ defmodule NativeGossip.Diagnosis.Rules do
   @doc "The open findings of a topology. `warnings` are the events that still apply."
   @spec of_topology(Status.t(), facts :: map, [Event.t()]) :: [Finding.t()]
   def of_topology(status, facts, warnings) do
-    events = Enum.map(status.faults, &{:fault_raised, &1}) ++ refusals(status, facts) ++ warnings
+    faults = Enum.map(status.faults, &Event.fault(&1, facts.seeds? and not facts.alone?))
+    events = faults ++ refusals(status, facts) ++ warnings
 
     # All connections of a hidden node are hidden.
     hidden = if facts.hidden != [] and Otp.hidden?(), do: ["#{node()}"], else: facts.hidden
@@ -141,7 +165,9 @@ defmodule NativeGossip.Diagnosis.Rules do
 
   @doc "Whether a finding is about the config, and doesn't keep nodes from meeting by itself."
   @spec advice?(%{:code => atom, :level => atom, optional(atom) => term}) :: boolean
-  def advice?(%{code: :local_only, level: level}), do: level == :info
+  def advice?(%{code: code, level: level}) when code in [:local_only, :send_by, :no_echo],
+    do: level == :info
+
   def advice?(%{code: code}), do: code in Table.codes(:config)
 
   defp of_twin(nil, _node), do: []

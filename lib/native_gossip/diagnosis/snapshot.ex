@@ -19,7 +19,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     warnings = NodeWatch.warnings(entry) ++ entry.warnings ++ Entry.seed_warnings(entry)
 
     with {:ok, facts} <- Loop.ask(entry, &read(&1, wanted)),
-         do: {:ok, new(facts, entry.topology, warnings)}
+         do: {:ok, new(facts, entry.topology, entry.options, warnings)}
   end
 
   @spec take!(Entry.t(), :status | :peers) :: t
@@ -38,8 +38,8 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     {Native.status(native), if(wanted == :peers, do: Native.peers(native), else: []), hidden}
   end
 
-  @spec new({map, [map], [String.t()]}, topology :: term, [Event.t()]) :: t
-  def new({fields, peers, hidden}, topology, warnings) do
+  @spec new({map, [map], [String.t()]}, topology :: term, options :: map, [Event.t()]) :: t
+  def new({fields, peers, hidden}, topology, options, warnings) do
     maps = for key <- [:counters, :last_refused, :peers], do: {key, Map.new(fields[key])}
     status = struct(Status, Enum.into([topology: topology] ++ maps, fields))
 
@@ -52,6 +52,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
       failing: failing,
       problems: others,
       hidden: hidden,
+      seeds?: options.seeds != [],
       alone?: fields.heard == 0,
       twin: fields.twin
     }

@@ -7,6 +7,7 @@ defmodule NativeGossip.Diagnosis.Steps do
   import NativeGossip.Topology.Deadline, only: [within: 2]
 
   alias NativeGossip.Diagnosis.Evidence
+  alias NativeGossip.Options.Address
   alias NativeGossip.Topology.{Dialler, Directory, Distribution, Route}
 
   # With this node's own name, the other side would end a connection that it has to this node. It makes an atom of the
@@ -27,25 +28,24 @@ defmodule NativeGossip.Diagnosis.Steps do
     resolver = if Directory.resolving() != [], do: here.epmd
     facts = %{facts | family: family, proto_dist: Distribution.proto_dist(), resolver: resolver}
 
-    case candidates(here[:heard], facts) do
-      [] -> with {:ok, facts} <- find_address(here, facts), do: walk_to(node, here, facts)
+    target = %Dialler{name: ~c"#{facts.name}", host: ~c"#{facts.host}", family: family}
+
+    # A doctor outside the cluster has heard the node by itself.
+    place = here[:heard] || place(target, resolver)
+
+    case candidates(target, place) do
+      [] -> with {:ok, facts} <- find_address(here, facts, place), do: walk_to(node, here, facts)
       candidates -> walk_each(node, here, facts, candidates)
     end
   end
 
-  # Where `resolve` may dial the node. A doctor outside the cluster has heard it by itself.
-  defp candidates(heard, facts) do
-    target = %Dialler{name: ~c"#{facts.name}", host: ~c"#{facts.host}", family: facts.family}
+  # Where `resolve` may dial the node.
+  defp candidates(_target, nil), do: []
 
-    case heard || place(target, facts.resolver) do
-      nil ->
-        []
-
-      place ->
-        named = Dialler.named_address(target)
-        by_erlang = if named, do: [{named, :epmd}], else: []
-        Enum.uniq(Route.candidates(named, place, facts.family) ++ by_erlang)
-    end
+  defp candidates(target, place) do
+    named = Dialler.named_address(target)
+    by_erlang = if named, do: [{named, :epmd}], else: []
+    Enum.uniq(Route.candidates(named, place, target.family) ++ by_erlang)
   end
 
   defp place(target, NativeGossip.Epmd) do
@@ -80,20 +80,30 @@ defmodule NativeGossip.Diagnosis.Steps do
   end
 
   defp walk_to(node, here, facts) do
-    with {:ok, facts} <- find_port(here, %{facts | routed_on: Evidence.route(facts.address)}),
+    facts = %{
+      facts
+      | routed_on: Evidence.route(facts.address),
+        on_link?: Address.on_link?(facts.address)
+    }
+
+    with {:ok, facts} <- find_port(here, facts),
          do: shake_hands(node, here, facts)
   end
 
-  defp find_address(%{carrier: {family, _}} = here, facts) do
+  defp find_address(%{carrier: {family, _}} = here, facts, place) do
     _ = Code.ensure_loaded(here.epmd)
-    module = if function_exported?(here.epmd, :address_please, 3), do: here.epmd, else: :erl_epmd
+
+    module =
+      if place == nil and function_exported?(here.epmd, :address_please, 3),
+        do: here.epmd,
+        else: :erl_epmd
 
     case within(facts.timeout_ms, fn ->
            look_up(module, ~c"#{facts.name}", ~c"#{facts.host}", family)
          end) do
       {:ok, addresses} -> {:ok, found(facts, List.wrap(addresses))}
       {:ok, address, port, _version} -> {:ok, found(%{facts | port: port}, [address])}
-      {:error, reason} -> {unresolved(facts), %{facts | reason: reason}}
+      {:error, reason} -> unresolved(%{facts | reason: reason}, place)
       other -> {:name_unresolved, %{facts | reason: other}}
     end
   end
@@ -104,13 +114,29 @@ defmodule NativeGossip.Diagnosis.Steps do
   defp found(facts, addresses),
     do: %{facts | address: hd(addresses), addresses: Enum.take(addresses, 8)}
 
-  defp unresolved(%{host: host, family: family}) do
-    [other] = [:inet, :inet6] -- [family]
+  # The node has proved addresses, but none of the carrier's family.
+  defp unresolved(facts, %{addresses: [_ | _]}), do: {:family, facts}
 
-    if match?({:ok, _}, within(1_000, fn -> :inet.getaddr(~c"#{host}", other) end)),
-      do: :family,
-      else: :name_unresolved
+  defp unresolved(facts, place) do
+    other_family = Address.other_family(facts.family)
+
+    cond do
+      signed_from_link_local?(place) ->
+        {:family, %{facts | link_local_only?: true}}
+
+      match?({:ok, _}, within(1_000, fn -> :inet.getaddr(~c"#{facts.host}", other_family) end)) ->
+        {:family, facts}
+
+      true ->
+        {:name_unresolved, facts}
+    end
   end
+
+  # Only signed heartbeats name a port.
+  defp signed_from_link_local?(%{source: source, port: port}) when source != nil and port != 0,
+    do: Address.link_local?(source)
+
+  defp signed_from_link_local?(_unheard_or_unsigned), do: false
 
   defp find_port(_here, %{port: port} = facts) when port != nil, do: {:ok, facts}
 

@@ -88,8 +88,9 @@ defmodule NativeGossip.Diagnosis.Table do
      "Correct the option, or leave it out to use the default"},
     {:name_unresolved, :warning, "this host can't resolve {host}: {reason}",
      "Give all nodes a secret and the option resolve: true, or add the host to the DNS or to /etc/hosts"},
-    {:family, :warning, "{host} has no {family} address, only one of the other family",
-     "Start all nodes with the same -proto_dist, which is inet6_tcp for IPv6"},
+    {:family, :warning,
+     "this node dials over {family}, and {host} has no such address that it can use",
+     "Start all nodes with -proto_dist inet6_tcp, or with inet6_tls for TLS"},
     {:name_loopback, :warning,
      "its heartbeats come from {heard_from}, but its name leads to the loopback, and {obstacle}",
      "Correct /etc/hosts on this host, set resolve: true with a secret, or name the node by an address that other hosts can reach (#{@by_address})"},
@@ -187,7 +188,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:to_unanswered, :warning, "no doctor answers at {host}: {reason}",
      "Run one there with answer: true (in Mix, --answer). If it is running, check the address and the firewalls"},
     {:fell_silent, :warning, "{node} is connected, but its heartbeats have stopped",
-     "Check that its strategy runs, then the firewalls and the switch (IGMP snooping needs a querier)"},
+     "Check that the node isn't frozen or cut off and that its strategy runs, then the firewalls and the switch (IGMP snooping needs a querier)"},
     {:not_asked, :warning, "{asker} isn't connected to {others}, although other nodes see them",
      "Draw the map from one of those nodes too"},
     {:fault, :warning, "{text}", "Read that node's log"},
@@ -198,14 +199,14 @@ defmodule NativeGossip.Diagnosis.Table do
      "Nothing to do if it runs the stock strategy"},
     {:no_topology, :info, "{node} doesn't run this topology ({reason})",
      "If it should, compare the topology names"},
-    {:gone, :info, "no longer heard or connected: {others}{since}",
-     "Nothing to do if they were stopped"},
+    {:gone, :info, "{others} went away{since}", "Nothing to do if that was planned"},
     {:config_unknown, :warning,
      "the doctor doesn't know the nodes' config, and can't judge them without it",
      "Run NativeGossip.Doctor.run() on a node. With Mix, pass the options of the child: " <>
        ~S|--child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'. For config :libcluster, try MIX_ENV=prod|},
     {:alone, :info, "no other node is heard",
      "Check that another node runs with a name and the same port and multicast_addr. " <>
+       "Between subnets, in clouds and on Kubernetes, set the option seeds. " <>
        "Then test the path with a doctor on both hosts (options answer and to)"}
   ]
 
@@ -213,7 +214,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:seeds, :warning, "can't reach {failing} of {of} seeds, including {some}: {text}",
      "Check that nodes run there, then the routes and the firewalls"},
     {:seed_unresolved, :warning, "can't resolve the seed {name}: {reason}",
-     "Correct the option seeds or the DNS"},
+     "If it is a service, check that it lists running nodes. Otherwise check its spelling and the DNS"},
     {:seeds_cut, :warning,
      "the seeds have more than {max} addresses, and the rest get no heartbeats",
      "List fewer hosts, or a broadcast address"}
@@ -233,8 +234,12 @@ defmodule NativeGossip.Diagnosis.Table do
      "Remove it: the broadcast address determines the interface"},
     {:same_topology, :warning,
      "topology {other} on this node has the same group, port and secret", "Remove one of them"},
-    {:local_only, :warning, "there is no secret, so only nodes on this machine are found",
-     "To find other hosts, give all nodes the same secret. If one machine is enough, set multicast_if: \"127.0.0.1\""},
+    {:local_only, :warning,
+     "there is no secret, so no nodes on other hosts or in other containers are found",
+     "Give all nodes the same secret. If the loopback is enough, set multicast_if: \"127.0.0.1\""},
+    {:no_seeds, :info,
+     "this node runs on Kubernetes without seeds, so it may only find the pods on its own host",
+     "Set the option seeds to the name of a headless service"},
     {:secret_nil, :warning, "secret is nil, so heartbeats are plain",
      "Read it with System.fetch_env!/1, or remove the option if you want plain heartbeats"},
     {:secret_padded, :warning,
@@ -285,6 +290,52 @@ defmodule NativeGossip.Diagnosis.Table do
   def advice(:unknown_option, %{suggestion: option}) when option != nil,
     do: "Did you mean #{inspect(option)}?"
 
+  def advice(code, %{host_family: :inet6}) when code in [:no_interface, :loopback_only] do
+    "This host only has IPv6 addresses. Set an IPv6 group, as in multicast_addr: \"ff02::4747\", " <>
+      "and start all nodes with -proto_dist inet6_tcp"
+  end
+
+  def advice(:no_interface, %{host_family: :inet}),
+    do: "This host only has IPv4 addresses. Turn IPv6 on, or leave out the option multicast_addr"
+
+  def advice(code, %{expected: true}) when code in [:send_by, :no_echo],
+    do: "Nothing to do if the seeds reach all nodes"
+
+  def advice(:seed_unresolved, %{reason: :other_family}),
+    do:
+      "Seeds must be of the same family as multicast_addr. For IPv6, set a group such as \"ff02::4747\""
+
+  def advice(:seed_unresolved, %{expected: true}),
+    do: "A service may not list any node yet, so the name is tried again every second"
+
+  def advice(:family, %{family: :inet6}),
+    do:
+      "Give its host an IPv6 address that isn't link-local, or start all nodes without -proto_dist inet6_tcp"
+
+  def advice(:family, %{link_local_only?: true}),
+    do:
+      "Give its host an address that isn't link-local. For IPv6, start all nodes with -proto_dist inet6_tcp"
+
+  def advice(:host_unreachable, %{heard?: true, on_link?: true, reason: :ehostunreach}) do
+    "Check its firewall, and whether it answers ARP (`ip neigh`). If the network drops broadcasts on the way to it, " <>
+      "list all hosts in the option seeds"
+  end
+
+  def advice(:host_unreachable, %{heard?: true}),
+    do: "Check the route, the firewalls and this node's inet_dist_connect_options"
+
+  def advice(:epmd_filtered, %{heard?: true}),
+    do: "Check that the firewalls let TCP to this port through"
+
+  def advice(:port_filtered, %{heard?: true}),
+    do:
+      "Check that the firewalls let it through (inet_dist_listen_min and inet_dist_listen_max fix the port)"
+
+  def advice(:unstable, %{said: :net_tick_timeout}) do
+    "Give all nodes the same net_ticktime. If they have it, the path may drop large packets, since heartbeats pass: " <>
+      "compare the MTUs along it"
+  end
+
   def advice(:gone, %{lost_ms: ms}) when ms != nil,
     do: "Check whether it crashed, was killed, or lost its network"
 
@@ -308,6 +359,11 @@ defmodule NativeGossip.Diagnosis.Table do
   def advice(code, %{fixed_port?: true}) when code in [:other_node, :port_refused],
     do:
       "Give all nodes the same -erl_epmd_port and each its own address, then check the firewalls"
+
+  def advice(:port_refused, %{ipv6?: true}) do
+    "Check that all nodes have the same -proto_dist, which is inet6_tcp for IPv6. " <>
+      "Then check the firewalls, and that the node listens on this address (inet_dist_use_interface)"
+  end
 
   def advice(_code, _facts), do: nil
 

@@ -42,6 +42,10 @@ defmodule NativeGossip.Options.Address do
   def family(address) when tuple_size(address) == 4, do: :inet
   def family(address) when tuple_size(address) == 8, do: :inet6
 
+  @spec other_family(family) :: family
+  def other_family(:inet), do: :inet6
+  def other_family(:inet6), do: :inet
+
   @doc "The address that binds a socket to all addresses of the host."
   @spec unspecified(family) :: :inet.ip_address()
   def unspecified(:inet), do: {0, 0, 0, 0}
@@ -62,13 +66,37 @@ defmodule NativeGossip.Options.Address do
   def local?(address),
     do: loopback?(address) or Enum.any?(interfaces(family(address)), &(&1.address == address))
 
+  @doc "Whether an IPv4 address is in a subnet of this host."
+  @spec on_link?(:inet.ip_address()) :: boolean
+  def on_link?({_, _, _, _} = address) do
+    Enum.any?(subnets(), fn {ours, mask} -> network(ours, mask) == network(address, mask) end)
+  end
+
+  def on_link?(_ipv6), do: false
+
+  defp subnets do
+    for {_name, properties} <- getifaddrs(),
+        [addr: {_, _, _, _} = address, netmask: mask] <- Enum.chunk_every(properties, 2, 1),
+        do: {address, mask}
+  end
+
+  defp network(address, mask) do
+    Enum.zip_with(Tuple.to_list(address), Tuple.to_list(mask), &Bitwise.band/2)
+  end
+
   @doc "This host's interfaces, once for each address. Empty if a sandbox hides them."
   @spec interfaces(family) :: [%{name: String.t(), address: :inet.ip_address(), flags: [atom]}]
   def interfaces(family) do
-    for {:ok, interfaces} <- [:inet.getifaddrs()],
-        {name, properties} <- interfaces,
+    for {name, properties} <- getifaddrs(),
         {:addr, address} <- properties,
         family(address) == family,
         do: %{name: to_string(name), address: address, flags: properties[:flags] || []}
+  end
+
+  defp getifaddrs do
+    case :inet.getifaddrs() do
+      {:ok, interfaces} -> interfaces
+      {:error, _reason} -> []
+    end
   end
 end

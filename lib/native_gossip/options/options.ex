@@ -105,7 +105,7 @@ defmodule NativeGossip.Options do
       type: {:integer, 2_000..3_600_000},
       default: nil,
       doc:
-        "disconnect a peer after this many ms without a heartbeat or any other sign of life, instead of waiting for `net_ticktime`"
+        "disconnect a peer after this many ms without a heartbeat or any other sign of life, instead of waiting for `net_ticktime`. That makes netsplits more likely"
     ],
     max_peers: [
       type: {:integer, 1..100_000},

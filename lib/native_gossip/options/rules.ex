@@ -65,7 +65,10 @@ defmodule NativeGossip.Options.Rules do
           {:option_warning, map}
         ]
   def warnings(options, config, os \\ :os.type()) do
-    checks = secret_warnings(options, config) ++ network_warnings(options) ++ bound(options, os)
+    checks =
+      secret_warnings(options, config) ++
+        network_warnings(options) ++ bound(options, os) ++ kubernetes(options)
+
     warnings = for {warning, true} <- checks, do: warning
     of_keys = Keys.warnings(Keyword.delete(config, Child), Map.keys(Map.from_struct(options)))
     Enum.map(of_keys ++ warnings, &{:option_warning, &1})
@@ -105,6 +108,12 @@ defmodule NativeGossip.Options.Rules do
   end
 
   defp network_warnings(_options), do: []
+
+  # Pods on one host find each other by multicast, so nothing else would show that the other hosts are missing.
+  defp kubernetes(options) do
+    in_pod? = System.get_env("KUBERNETES_SERVICE_HOST") != nil
+    [{%{warning: :no_seeds}, in_pod? and options.seeds == [] and not local?(options)}]
+  end
 
   # Only Windows delivers multicast and broadcasts to a socket that is bound to an address of the host.
   defp bound(%{if_addr: bound, multicast_addr: group}, {os, _}) do

@@ -11,7 +11,7 @@ defmodule NativeGossip.Output.Log do
     connection_closed: "the connection closed",
     net_tick_timeout: "ticks timed out",
     silent: "its heartbeats stopped",
-    down_after: "no sign of life for the time of the option down_after",
+    down_after: "no sign of life within down_after",
     new_address: "this host has a new address"
   ]
 
@@ -45,6 +45,11 @@ defmodule NativeGossip.Output.Log do
 
   def news(:heartbeat_received, %{node: node, interface: interface}),
     do: "received heartbeat from #{printable(node)}#{on(interface)}"
+
+  def news(:peer_disconnected, %{node: node, reason: :net_tick_timeout, heartbeats_arrive: true}) do
+    "disconnected from #{node_name(node)}: ticks timed out, although its heartbeats arrive. " <>
+      "Unless a node was frozen, the path may drop large packets: compare the MTUs along it"
+  end
 
   def news(:peer_disconnected, %{node: node, reason: reason}),
     do: "disconnected from #{node_name(node)}: #{@disconnected[reason]}"

@@ -13,6 +13,7 @@ defmodule NativeGossip.Epmd do
   An epmd module of your own is never replaced. It can delegate `address_please/3` to this one.
   """
 
+  alias NativeGossip.Options.Address
   alias NativeGossip.Otp
   alias NativeGossip.Topology.{Dialler, Directory}
 
@@ -56,7 +57,7 @@ defmodule NativeGossip.Epmd do
   defp several_protocols?, do: match?({:ok, [[_, _ | _] | _]}, :init.get_argument(:proto_dist))
 
   defp other_family_only?(host, family) do
-    [other] = [:inet, :inet6] -- [family]
+    other = Address.other_family(family)
 
     match?({:error, _}, :inet.getaddr(host, family)) and
       match?({:ok, _}, :inet.getaddr(host, other))

@@ -63,10 +63,12 @@ defmodule NativeGossip.Topology.Event do
 
   @of_faults ~w(step address group interface wanted reason target failing missing of some code text)a
   @optional [
-    fault_raised: @of_faults,
+    fault_raised: [:expected | @of_faults],
     fault_cleared: @of_faults,
     packets_refused: [:alone],
     peer_connected: [:address],
+    peer_disconnected: [:heartbeats_arrive],
+    seed_unresolved: [:expected],
     cluster_awaited: [:heard, :on_timeout],
     node_unnamed: [:expected],
     option_warning: [:address, :expected, :group, :other, :option, :suggestion]
@@ -85,6 +87,14 @@ defmodule NativeGossip.Topology.Event do
     {measurements, metadata} = Map.split(fields, @measurements)
     :telemetry.execute(describe(name).telemetry, measurements, metadata)
   end
+
+  @doc "The event of a fault. A node that can rely on seeds doesn't need multicast."
+  @spec fault(fields :: map, seeds_suffice? :: boolean) :: {:fault_raised, map}
+  def fault(%{fault: code} = fields, true) when code in [:send_by, :no_echo] do
+    {:fault_raised, Map.put(fields, :expected, true)}
+  end
+
+  def fault(fields, _seeds_suffice?), do: {:fault_raised, fields}
 
   @spec measurement?(field :: atom) :: boolean
   def measurement?(field), do: field in @measurements

@@ -92,8 +92,9 @@ defmodule NativeGossip.Native do
   @spec report(t, node, outcome) :: :ok
   def report(_loop, _node, _outcome), do: :erlang.nif_error(:not_loaded)
 
-  @spec set_seeds(t, [{:inet.ip_address(), :inet.port_number()}]) :: :ok
-  def set_seeds(_loop, _targets), do: :erlang.nif_error(:not_loaded)
+  @doc "Each entry has the addresses of one seed. It is only a fault if none of them answers."
+  @spec set_seeds(t, [[{:inet.ip_address(), :inet.port_number()}]]) :: :ok
+  def set_seeds(_loop, _entries), do: :erlang.nif_error(:not_loaded)
 
   @doc "Sets the port of the distribution for signed heartbeats; 0 if there is none."
   @spec set_port(t, :inet.port_number()) :: :ok

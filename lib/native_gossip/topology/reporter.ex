@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.Reporter do
 
   alias NativeGossip.Native
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Distribution, Entry, Event, NodeWatch, Route}
+  alias NativeGossip.Topology.{Distribution, Entry, Event, Loop, NodeWatch, Route}
 
   # Events that may wait for a handler. With libcluster's debug flag, each heartbeat is one.
   @backlog 10_000
@@ -53,7 +53,22 @@ defmodule NativeGossip.Topology.Reporter do
     end
   end
 
+  defp expand({:peer_disconnected, %{reason: :net_tick_timeout} = fields}, entry) do
+    [{:peer_disconnected, Map.put(fields, :heartbeats_arrive, heard_lately?(entry, fields.node))}]
+  end
+
+  defp expand({:fault_raised, fault}, entry), do: [Event.fault(fault, entry.options.seeds != [])]
   defp expand(event, _entry), do: [event]
+
+  # Within one gap between heartbeats, and the time that this event took.
+  defp heard_lately?(entry, name) do
+    lately_ms = entry.options.heartbeat_interval + 500
+
+    case Loop.ask(entry, &Native.peers/1) do
+      {:ok, peers} -> Enum.any?(peers, &(&1.name == name and &1.heard_ms <= lately_ms))
+      {:error, _stopped_or_busy} -> false
+    end
+  end
 
   # The peer's name may lead around the network that its heartbeats use. Within this host, that doesn't matter.
   defp unheard_address(entry, name) do

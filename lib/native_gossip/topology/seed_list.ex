@@ -6,16 +6,28 @@ defmodule NativeGossip.Topology.SeedList do
   alias NativeGossip.Options.Address
   alias NativeGossip.Topology.Event
 
+  # In ms. At a cold start, a service lists no node until the first one is ready.
+  @grace 15_000
+
   defstruct seeds: [], addresses: %{}, failures: %{}
 
-  @type t :: %__MODULE__{}
+  @type target :: {:inet.ip_address(), :inet.port_number()}
   @type answer :: {:ok, [:inet.ip_address(), ...]} | {:error, term}
+
+  @typedoc "`failures` has the names that don't resolve: since when, and the event that says so."
+  @type t :: %__MODULE__{
+          seeds: [target | {name :: String.t(), :inet.port_number()}],
+          addresses: %{String.t() => [:inet.ip_address()]},
+          failures: %{String.t() => {since_ms :: integer, Event.t()}}
+        }
 
   @doc "Streams `{name, answer}` as the answers come, so that a slow name delays no other."
   @spec look_up(t, Address.family(), (charlist, Address.family() -> term), timeout) ::
           Enumerable.t()
   def look_up(list, family, resolver, timeout) do
-    for({host, _port} when is_binary(host) <- list.seeds, uniq: true, do: host)
+    names = for {host, _port} <- list.seeds, is_binary(host), uniq: true, do: host
+
+    names
     |> Task.async_stream(&{&1, resolve(&1, family, resolver)},
       max_concurrency: Options.max_seeds(),
       ordered: false,
@@ -29,8 +41,24 @@ defmodule NativeGossip.Topology.SeedList do
     end)
   end
 
-  # An IPv6 socket can't reach IPv4-mapped addresses. Sorted, because name servers rotate their answers.
   defp resolve(name, family, resolver) do
+    case addresses(name, family, resolver) do
+      {:error, :nxdomain} -> {:error, why_unknown(name, family, resolver)}
+      answer -> answer
+    end
+  catch
+    _kind, reason -> {:error, reason}
+  end
+
+  defp why_unknown(name, family, resolver) do
+    case addresses(name, Address.other_family(family), resolver) do
+      {:ok, _addresses} -> :other_family
+      {:error, _reason} -> :nxdomain
+    end
+  end
+
+  # An IPv6 socket can't reach IPv4-mapped addresses. Sorted, because name servers rotate their answers.
+  defp addresses(name, family, resolver) do
     with {:ok, found} <- resolver.(String.to_charlist(name), family) do
       parsed = for {:ok, address} <- Enum.map(found, &Address.parse/1), uniq: true, do: address
 
@@ -39,35 +67,66 @@ defmodule NativeGossip.Topology.SeedList do
         addresses -> {:ok, Enum.sort(addresses)}
       end
     end
-  catch
-    _kind, reason -> {:error, reason}
   end
 
-  @spec learn(t, name :: String.t(), answer) :: {Event.t(), t}
-  def learn(list, name, {:ok, addresses}) do
-    list = %{put_in(list.addresses[name], addresses) | failures: Map.delete(list.failures, name)}
-    {{:seed_resolved, %{name: name, addresses: addresses}}, list}
+  @spec learn(t, name :: String.t(), answer, now_ms :: integer) :: {Event.t(), t}
+  def learn(list, name, {:ok, addresses}, _now) do
+    event = {:seed_resolved, %{name: name, addresses: addresses}}
+    list = %{list | addresses: Map.put(list.addresses, name, addresses)}
+    {event, %{list | failures: Map.delete(list.failures, name)}}
   end
 
-  def learn(list, name, {:error, reason}) do
-    event = {:seed_unresolved, %{name: name, reason: reason}}
-    {event, put_in(list.failures[name], event)}
+  def learn(list, name, {:error, reason}, now) do
+    {since, _earlier_event} = Map.get(list.failures, name, {now, nil})
+    event = {:seed_unresolved, %{name: name, reason: reason, expected: now - since < @grace}}
+    {event, %{list | failures: Map.put(list.failures, name, {since, event})}}
   end
 
-  @doc "Where to send heartbeats, and the warnings that apply."
-  @spec targets(t) :: {[{:inet.ip_address(), :inet.port_number()}], [Event.t()]}
+  @doc "Where to send heartbeats, with one list for each seed. If there are too many, the names lose addresses first."
+  @spec targets(t) :: [[target, ...]]
   def targets(list) do
-    {literal, named} = Enum.split_with(list.seeds, fn {host, _port} -> is_tuple(host) end)
-    resolved = for {name, port} <- named, ip <- Map.get(list.addresses, name, []), do: {ip, port}
-    {targets, rest} = (literal ++ resolved) |> Enum.uniq() |> Enum.split(Options.max_seeds())
-    cut = if rest == [], do: [], else: [{:seeds_cut, %{max: Options.max_seeds()}}]
-    {targets, Map.values(list.failures) ++ cut}
+    entries = entries(list)
+    kept = entries |> distinct() |> Enum.take(Options.max_seeds()) |> MapSet.new()
+
+    entries
+    |> Enum.map(fn targets -> Enum.filter(targets, &(&1 in kept)) end)
+    |> Enum.reject(&(&1 == []))
   end
+
+  @doc "The findings that apply now, as events."
+  @spec warnings(t) :: [Event.t()]
+  def warnings(list) do
+    unresolved = for {_name, {_since, event}} <- list.failures, do: event
+
+    if length(distinct(entries(list))) > Options.max_seeds() do
+      unresolved ++ [{:seeds_cut, %{max: Options.max_seeds()}}]
+    else
+      unresolved
+    end
+  end
+
+  defp entries(list) do
+    {literal, named} = Enum.split_with(list.seeds, fn {host, _port} -> is_tuple(host) end)
+
+    resolved =
+      for {name, port} <- named do
+        for address <- Map.get(list.addresses, name, []), do: {address, port}
+      end
+
+    Enum.map(literal, &[&1]) ++ resolved
+  end
+
+  defp distinct(entries), do: entries |> Enum.concat() |> Enum.uniq()
 
   @doc "The ms until the next lookup. Replicas that start together may each find only themselves at first."
-  @spec pause(t, peers :: [:inet.ip_address()]) :: 5_000 | 30_000
+  @spec pause(t, peers :: [:inet.ip_address()]) :: 1_000 | 5_000 | 30_000
   def pause(list, peers) do
     leads_to_peer? = fn {_name, addresses} -> Enum.any?(addresses, &(&1 in peers)) end
-    if list.failures == %{} and Enum.all?(list.addresses, leads_to_peer?), do: 30_000, else: 5_000
+
+    cond do
+      Enum.any?(warnings(list), &match?({:seed_unresolved, %{expected: true}}, &1)) -> 1_000
+      list.failures == %{} and Enum.all?(list.addresses, leads_to_peer?) -> 30_000
+      true -> 5_000
+    end
   end
 end

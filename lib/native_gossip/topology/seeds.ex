@@ -11,13 +11,17 @@ defmodule NativeGossip.Topology.Seeds do
   # A resolver asks its second name server after 5 s.
   @timeout_ms 10_000
 
+  # `reported` has the state of `Throttle` for each name, and for `:cut`.
+  @enforce_keys [:entry, :list]
+  defstruct @enforce_keys ++ [reported: %{}]
+
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
   @impl true
   def init(entry) do
     send(self(), :round)
-    {:ok, publish(%{entry: entry, list: %SeedList{seeds: entry.options.seeds}, reported: %{}})}
+    {:ok, publish(%__MODULE__{entry: entry, list: %SeedList{seeds: entry.options.seeds}})}
   end
 
   @impl true
@@ -25,34 +29,39 @@ defmodule NativeGossip.Topology.Seeds do
     family = Address.family(entry.options.multicast_addr)
     answers = SeedList.look_up(state.list, family, &:inet.getaddrs/2, @timeout_ms)
     state = Enum.reduce(answers, state, &learn/2)
-    Process.send_after(self(), :round, SeedList.pause(state.list, connected(entry)))
+    Process.send_after(self(), :round, SeedList.pause(state.list, connected_addresses(entry)))
     {:noreply, state}
   end
 
   def handle_info(_stray, state), do: {:noreply, state}
 
   defp learn({name, answer}, state) do
-    {event, list} = SeedList.learn(state.list, name, answer)
+    {event, list} = SeedList.learn(state.list, name, answer, System.monotonic_time(:millisecond))
     %{state | list: list} |> report(name, event) |> publish()
   end
 
   # The loop gets the targets, and the status the warnings that apply now.
   defp publish(%{entry: entry, list: list} = state) do
-    {targets, warnings} = SeedList.targets(list)
-    :ok = Native.set_seeds(entry.native, targets)
+    :ok = Native.set_seeds(entry.native, SeedList.targets(list))
+    warnings = SeedList.warnings(list)
     Entry.put_seed_warnings(entry, warnings)
-    if cut = List.keyfind(warnings, :seeds_cut, 0), do: report(state, :cut, cut), else: state
+
+    case List.keyfind(warnings, :seeds_cut, 0) do
+      nil -> state
+      event -> report(state, :cut, event)
+    end
   end
 
   defp report(state, subject, event) do
     {report?, history} = Throttle.check(state.reported[subject], event)
     if report?, do: Event.emit(state.entry.topology, event)
-    put_in(state.reported[subject], history)
+    %{state | reported: Map.put(state.reported, subject, history)}
   end
 
-  defp connected(entry) do
-    for {:ok, peers} <- [Loop.ask(entry, &Native.peers/1)],
-        %{state: :connected, address: address} <- peers,
-        do: address
+  defp connected_addresses(entry) do
+    case Loop.ask(entry, &Native.peers/1) do
+      {:ok, peers} -> for %{state: :connected, address: address} <- peers, do: address
+      {:error, _stopped_or_busy} -> []
+    end
   end
 end

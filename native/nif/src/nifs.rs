@@ -1,6 +1,6 @@
 //! The functions of `NativeGossip.Native`, which documents them.
 
-use std::{collections::HashMap, io, time::Duration};
+use std::{collections::HashMap, io, net::SocketAddr, time::Duration};
 
 use native_gossip_core::Report;
 use native_gossip_net::Command;
@@ -75,8 +75,9 @@ fn report(
 }
 
 #[rustler::nif]
-fn set_seeds(gossip_loop: ResourceArc<GossipLoop>, targets: Vec<(Ip, u16)>) -> Atom {
-    let seeds = targets.into_iter().map(|(Ip(address), port)| (address, port).into()).collect();
+fn set_seeds(gossip_loop: ResourceArc<GossipLoop>, entries: Vec<Vec<(Ip, u16)>>) -> Atom {
+    let address = |(Ip(address), port)| SocketAddr::new(address, port);
+    let seeds = entries.into_iter().map(|entry| entry.into_iter().map(address).collect()).collect();
     gossip_loop.handle.send(Command::Seeds(seeds));
     ok()
 }

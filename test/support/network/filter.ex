@@ -81,6 +81,11 @@ defmodule NativeGossip.Test.Network.Filter do
   def drop_tcp(host, port),
     do: add_rules(host, :drops, input: "iifname != lo tcp dport #{port} drop")
 
+  @doc "Packets of more than 1400 bytes don't reach the host, and their sender isn't told."
+  @spec drop_large(Host.t()) :: :ok
+  def drop_large(host),
+    do: add_rules(host, :drops, input: "iifname != lo meta length > 1400 drop")
+
   @doc "The host can't send UDP on this interface."
   @spec mute(Host.t(), String.t()) :: :ok
   def mute(host, interface),

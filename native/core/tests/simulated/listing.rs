@@ -20,7 +20,7 @@ fn resolve_works_over_a_vpn_on_a_host_with_seven_docker_networks() {
     let mut peer = Machine::new("peer@docker", required(), &addresses);
     let mut me = Machine::new("me@here", required(), &[(2, "100.64.0.1")]);
     let seed = SocketAddr::new(ip("100.64.0.1"), PORT);
-    peer.node.set_seeds(at(secs(0)), vec![seed]);
+    peer.node.set_seeds(at(secs(0)), vec![vec![seed]]);
     me.hear("100.64.0.2", seed.ip(), &peer.next_packet(|packet| packet.to == seed));
     assert_eq!(me.dials("peer@docker"), Some(ip("100.64.0.2")));
 }
@@ -98,7 +98,7 @@ fn a_peer_on_two_shared_networks_has_an_address_on_each_until_it_gets_a_new_one(
 fn a_source_that_is_not_listed_only_counts_if_it_is_a_seed_and_then_comes_last() {
     let mut peer = Machine::new("peer@there", required(), &[(2, "10.0.0.2")]);
     let mut me = Machine::new("me@here", required(), &[(2, "10.0.0.1")]);
-    me.node.set_seeds(at(secs(0)), vec![(ip("10.7.0.1"), PORT).into()]);
+    me.node.set_seeds(at(secs(0)), vec![vec![(ip("10.7.0.1"), PORT).into()]]);
     let mut addresses_after = |source| {
         me.hear(source, ip("10.0.0.1"), &peer.next_heartbeat());
         me.node.place(at(me.now), "peer@there").expect("it is heard").addresses

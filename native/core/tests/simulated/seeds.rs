@@ -49,7 +49,7 @@ fn a_caller_gets_no_more_than_it_sent_unless_it_is_proven_and_connected() {
 #[test]
 fn a_broadcast_seed_of_one_node_is_answered_by_broadcast() {
     let mut cluster = without_multicast(5, &required());
-    cluster.call(0, |node, now| node.set_seeds(now, vec![(ip("10.0.255.255"), PORT).into()]));
+    cluster.call(0, |node, now| node.set_seeds(now, vec![vec![(ip("10.0.255.255"), PORT).into()]]));
     cluster.wait_for("all have met", secs(1), |c| c.is_full_mesh() && c.have_all_heard());
     assert_eq!(cluster.unicasts, 0);
 }
@@ -57,7 +57,7 @@ fn a_broadcast_seed_of_one_node_is_answered_by_broadcast() {
 #[test]
 fn a_caller_that_is_heard_in_the_group_gets_no_unicast() {
     let mut cluster = Cluster::new(2, &Config::default(), 1);
-    cluster.call(1, |node, now| node.set_seeds(now, vec![(address(0, 0), PORT).into()]));
+    cluster.call(1, |node, now| node.set_seeds(now, vec![vec![(address(0, 0), PORT).into()]]));
     cluster.pass(secs(600));
     assert!(cluster.unicasts <= cluster.beams[1].node.counters().sent + 1);
 }
@@ -93,7 +93,7 @@ fn a_broadcast_seed_causes_no_unicast_to_every_peer() {
     let mut cluster = Cluster::new(50, &required(), 1);
     cluster.no_multicast = true;
     let seed = SocketAddr::from((Ipv4Addr::BROADCAST, PORT));
-    (0..50).for_each(|n| cluster.call(n, |node, now| node.set_seeds(now, vec![seed])));
+    (0..50).for_each(|n| cluster.call(n, |node, now| node.set_seeds(now, vec![vec![seed]])));
     cluster.pass(secs(60));
     assert!(cluster.is_full_mesh());
     assert_eq!(cluster.unicasts, 0, "besides {} broadcasts", cluster.broadcasts);
@@ -130,7 +130,7 @@ fn a_seed_that_is_heard_again_gets_heartbeats_at_once() {
     let mut peer = Machine::new("peer@there", required(), &[(2, "10.0.0.2")]);
     let mut me = Machine::new("me@here", required(), &[(2, "10.0.0.1")]);
     let seed = SocketAddr::new(ip("10.0.0.2"), PORT);
-    me.node.set_seeds(at(secs(0)), vec![seed]);
+    me.node.set_seeds(at(secs(0)), vec![vec![seed]]);
     let is_sent = |me: &mut Machine| me.pass(millis(1)).iter().any(|packet| packet.to == seed);
     loop {
         if is_sent(&mut me) {
@@ -153,7 +153,7 @@ fn a_seed_that_is_heard_again_gets_heartbeats_at_once() {
 #[test]
 fn each_heartbeat_goes_to_256_seeds_within_two_seconds() {
     let mut me = Machine::new("me@here", Config::default(), &[(2, "10.0.0.1")]);
-    me.node.set_seeds(at(secs(0)), (0..256).map(|n| (address(n, 1), PORT).into()).collect());
+    me.node.set_seeds(at(secs(0)), (0..256).map(|n| vec![(address(n, 1), PORT).into()]).collect());
     let mut to_seeds = || me.pass(secs(1)).iter().filter(|packet| packet.by.is_none()).count();
     let seconds: Vec<_> = (0..20).map(|_| to_seeds()).collect();
     assert!(
@@ -169,7 +169,7 @@ fn a_plain_heartbeat_that_nat_returns_is_ours_and_one_of_a_twin_is_not() {
     let [ours, twins] = ["me@here", "twin@there"].map(|own| {
         let mut machine = Machine::new(own, Config::default(), &[(2, "10.0.0.1")]);
         machine.node.set_identity(at(secs(0)), Some(name("me@here")));
-        machine.node.set_seeds(at(secs(0)), vec![seed]);
+        machine.node.set_seeds(at(secs(0)), vec![vec![seed]]);
         let packet = machine.next_packet(|packet| packet.to == seed);
         (machine, packet)
     });

@@ -1,0 +1,83 @@
+defmodule NativeGossip.Network.AdviceTest do
+  @moduledoc "Advice names the missing piece, and doesn't contradict what the node knows."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
+  alias NativeGossip.Test.{Lan, Load}
+  alias NativeGossip.Test.Network.Filter
+
+  @group [multicast_addr: "ff02::4747"]
+
+  defp await_fix(beam, code) do
+    find = fn -> Enum.find(Lan.status(beam).findings, &(&1.code == code)) end
+    Await.until("it has the finding #{code}", find, & &1).fix
+  end
+
+  defp pair(hosts, carrier, options) do
+    for host <- hosts, do: %{host | family: carrier} |> Lan.room() |> Lan.child(options)
+  end
+
+  defp ipv6_hosts(network), do: Enum.map(1..2, &Lan.host(network, &1, family: :inet6))
+
+  test "an IPv6 host lacks an IPv6 group", %{network: network} do
+    beam = network |> Lan.host(1, family: :inet6) |> Lan.room() |> Lan.child()
+    assert await_fix(beam, :loopback_only) =~ "Set an IPv6 group"
+  end
+
+  test "IPv6 hosts lack -proto_dist", %{network: network} do
+    [one, _other] = pair(ipv6_hosts(network), :inet, @group)
+    assert await_fix(one, :family) =~ "Start all nodes with -proto_dist inet6_tcp"
+  end
+
+  test "IPv6 hosts only have link-local addresses", %{network: network} do
+    hosts = ipv6_hosts(network)
+    for host <- hosts, do: Namespace.ip(host.enter, ["address flush dev eth0 scope global"])
+    [one, _other] = pair(hosts, :inet6, @group)
+    assert await_fix(one, :family) =~ "isn't link-local"
+  end
+
+  test "IPv4 hosts have -proto_dist inet6_tcp", %{network: network} do
+    [one, _other] = pair(Enum.map(1..2, &Lan.host(network, &1)), :inet6, [])
+    assert await_fix(one, :family) =~ "without -proto_dist inet6_tcp"
+  end
+
+  test "a peer on this link is heard, but gets no broadcasts and so no ARP", %{network: network} do
+    [here, there] = Enum.map(1..2, &Lan.host(network, &1))
+
+    Namespace.run(
+      there.switch.enter,
+      ~w(bridge link set dev veth0-2 mcast_flood off bcast_flood off)
+    )
+
+    [one, _other] = pair([here, there], :inet, [])
+
+    fix = await_fix(one, :host_unreachable)
+    assert fix =~ "ARP" and fix =~ "seeds"
+    refute fix =~ "host is up"
+  end
+
+  test "ticks time out on a path that drops large packets", %{network: network} do
+    hosts = Enum.map(1..2, &Lan.host(network, &1))
+    [one, other] = beams = Enum.map(hosts, &Lan.room(&1, args: ~w(-kernel net_ticktime 8)))
+    Enum.each(beams, &Lan.child(&1, heartbeat_interval: 1_000))
+    Mesh.await(beams)
+
+    Filter.drop_large(List.last(hosts))
+    Load.stream(one, other)
+    Await.until("it is logged", fn -> Enum.join(Lan.lines(other)) end, &(&1 =~ "large packets"))
+    Process.unlink(one.peer)
+    Beam.kill(one)
+  end
+
+  test "a pod without seeds is told so", %{network: network} do
+    [without, with_seeds] =
+      for {number, seeds} <- [{1, []}, {2, ["10.77.0.1"]}] do
+        pod = Lan.room(Lan.host(network, number), env: [{"KUBERNETES_SERVICE_HOST", "10.96.0.1"}])
+        Lan.child(pod, seeds: seeds)
+      end
+
+    assert await_fix(without, :no_seeds) =~ "headless service"
+    assert Lan.warnings(without) == []
+    refute :no_seeds in Enum.map(Lan.status(with_seeds).findings, & &1.code)
+  end
+end
