@@ -55,42 +55,81 @@ defmodule NativeGossip.Await do
   @spec start_link([option]) :: :ignore | {:error, {:cluster_incomplete, map}}
   def start_link(options) do
     options = validate!(options, "NativeGossip.Await")
-    {outcome, seen} = wait(if(Node.alive?(), do: options, else: %{options | timeout: 0}), now())
-    seen = if seen.heard, do: seen, else: Map.delete(seen, :heard)
-    fields = Map.merge(seen, %{awaited: options.nodes, outcome: outcome, alive: Node.alive?()})
-    fields = Map.put(fields, :on_timeout, options.on_timeout)
-    Event.emit(options.topology, {:cluster_awaited, fields})
+    timeout = if Node.alive?(), do: options.timeout, else: 0
+    {outcome, seen} = wait(%{options | timeout: timeout}, now())
+    seen = without_unknown(seen)
+    report(options, outcome, seen)
 
-    fail? = outcome == :error and options.on_timeout == :fail and Node.alive?()
-    if fail?, do: {:error, {:cluster_incomplete, seen}}, else: :ignore
+    if outcome == :error and options.on_timeout == :fail and Node.alive?() do
+      {:error, {:cluster_incomplete, seen}}
+    else
+      :ignore
+    end
   end
 
   @doc false
   @spec await(topology :: atom, [option]) :: {:ok | :error, seen}
-  def await(topology, options),
-    do: [{:topology, topology} | options] |> validate!("NativeGossip.await/2") |> wait(now())
+  def await(topology, options) do
+    options = validate!([{:topology, topology} | options], "NativeGossip.await/2")
+    wait(options, now())
+  end
 
-  defp wait(%{nodes: nodes} = options, started) do
+  defp wait(options, started) do
     connected = Enum.sort(Node.list())
-    absent = if is_list(nodes), do: Enum.uniq(nodes) -- [node() | connected], else: []
-    complete? = if is_list(nodes), do: absent == [], else: length(connected) >= nodes
     waited_ms = now() - started
 
-    if complete? or waited_ms >= options.timeout do
-      heard = heard(options.topology)
-      seen = %{connected: connected, absent: absent, heard: heard, waited_ms: waited_ms}
-      {if(complete?, do: :ok, else: :error), seen}
-    else
-      Process.sleep(@poll_ms)
-      wait(options, started)
+    cond do
+      complete?(options.nodes, connected) ->
+        {:ok, seen(options, connected, waited_ms)}
+
+      waited_ms >= options.timeout ->
+        {:error, seen(options, connected, waited_ms)}
+
+      true ->
+        Process.sleep(@poll_ms)
+        wait(options, started)
     end
   end
 
+  defp complete?(count, connected) when is_integer(count), do: length(connected) >= count
+  defp complete?(names, connected), do: absent(names, connected) == []
+
+  defp absent(count, _connected) when is_integer(count), do: []
+  defp absent(names, connected), do: Enum.uniq(names) -- [node() | connected]
+
+  defp seen(options, connected, waited_ms) do
+    %{
+      connected: connected,
+      absent: absent(options.nodes, connected),
+      heard: heard(options.topology),
+      waited_ms: waited_ms
+    }
+  end
+
   defp heard(topology) do
-    with %{native: native} <- Enum.find(Directory.all(), &(&1.topology == topology)) do
-      %{signed: signed, unsigned: unsigned} = Native.readiness(native)
-      Enum.sum(signed) + unsigned
+    case Enum.find(Directory.all(), &(&1.topology == topology)) do
+      nil ->
+        nil
+
+      entry ->
+        %{signed: signed, unsigned: unsigned} = Native.readiness(entry.native)
+        Enum.sum(signed) + unsigned
     end
+  end
+
+  # `heard` is a measurement of the event, and those must be numbers.
+  defp without_unknown(%{heard: nil} = seen), do: Map.delete(seen, :heard)
+  defp without_unknown(seen), do: seen
+
+  defp report(options, outcome, seen) do
+    fields = %{
+      awaited: options.nodes,
+      on_timeout: options.on_timeout,
+      outcome: outcome,
+      alive: Node.alive?()
+    }
+
+    Event.emit(options.topology, {:cluster_awaited, Map.merge(seen, fields)})
   end
 
   defp validate!(options, caller) do
@@ -104,10 +143,10 @@ defmodule NativeGossip.Await do
     Arguments.validate!(options, schema, caller)
   end
 
-  defp nodes?(names) when is_list(names),
-    do: Enum.all?(names, &(is_atom(&1) and "#{&1}" =~ ~r/.@./))
-
+  defp nodes?(names) when is_list(names), do: Enum.all?(names, &node_name?/1)
   defp nodes?(count), do: is_integer(count) and count >= 0
+
+  defp node_name?(name), do: is_atom(name) and Atom.to_string(name) =~ ~r/.@./
 
   defp now, do: System.monotonic_time(:millisecond)
 end

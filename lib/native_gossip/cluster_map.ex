@@ -12,16 +12,13 @@ defmodule NativeGossip.ClusterMap do
   | `findings` | the findings of all nodes, and those that only a comparison shows: see `t:finding/0` |
   """
 
-  alias NativeGossip.ClusterMap.{Answer, Findings, Html, Survey, Text}
+  alias NativeGossip.ClusterMap.{Answer, Findings, Html, Nodes, Survey, Text}
   alias NativeGossip.Diagnosis.{Rules, Table}
   alias NativeGossip.Options.Arguments
-  alias NativeGossip.Output.{Json, Words}
+  alias NativeGossip.Output.Json
 
   @enforce_keys [:topology, :node, :at, :timeout_ms, :nodes]
   defstruct @enforce_keys ++ [findings: []]
-
-  # For this long, a node that went away without a goodbye stays in the picture.
-  @lost_ms 600_000
 
   @type option :: {:timeout, milliseconds :: pos_integer}
 
@@ -66,8 +63,9 @@ defmodule NativeGossip.ClusterMap do
 
   @doc false
   @spec make(topology :: atom, [option]) :: t
-  def make(topology, options),
-    do: topology |> Survey.take(timeout!(options)) |> assemble(DateTime.utc_now())
+  def make(topology, options) do
+    topology |> Survey.take(timeout!(options)) |> assemble(DateTime.utc_now())
+  end
 
   # The default leaves a node time to report that its own loop didn't answer, which takes 5 s.
   @doc false
@@ -77,71 +75,22 @@ defmodule NativeGossip.ClusterMap do
     Arguments.validate!(options, schema, "the map").timeout
   end
 
-  # By default without advice about a node's options, which says nothing about the cluster.
+  # Advice with one of the `omitted` codes is left out. That about a node's options says nothing about the cluster.
   @doc false
   @spec assemble(Survey.t(), DateTime.t(), omitted :: [atom]) :: t
   def assemble(survey, at, omitted \\ Table.codes(:options)) do
     answers = Map.new(survey.replies, &{&1.name, Answer.read(&1.answer)})
-    others = others(answers, survey.unasked)
-    names = MapSet.new(Map.keys(answers) ++ Map.keys(others))
-    asked = Enum.map(survey.replies, &node_map(&1, answers[&1.name], names))
 
-    nodes =
-      Enum.sort_by(
-        asked ++ Map.values(others),
-        &{&1.status != :answered, &1.status == :gone, &1.name}
-      )
+    map = %__MODULE__{
+      topology: survey.topology,
+      node: survey.node,
+      at: at,
+      timeout_ms: survey.timeout_ms,
+      nodes: Nodes.of(survey, answers)
+    }
 
-    fields = Map.take(survey, [:topology, :node, :timeout_ms])
-    map = struct!(__MODULE__, Map.merge(fields, %{at: at, nodes: nodes}))
-    omitted? = &(&1.code in omitted and Rules.advice?(&1))
-    %{map | findings: Enum.reject(Findings.of(map, answers), omitted?)}
-  end
-
-  # The nodes that weren't asked, by name.
-  defp others(answers, unasked) do
-    links = for {_, answer} <- answers, link <- answer.hears, do: {link, answer.interval_ms}
-
-    heard = for {link, interval} <- links, Findings.running?(link, interval), do: link.name
-
-    connected = Enum.flat_map(answers, fn {_, answer} -> answer.connected end)
-
-    for({link, _} <- links, do: link)
-    |> Enum.group_by(& &1.name, & &1.lost_ms)
-    |> Map.new(fn {name, lost} -> {name, %{blank(name, :gone) | lost_ms: lost_ms(lost)}} end)
-    |> Map.merge(Map.new(heard ++ connected ++ unasked, &{&1, blank(&1, :not_asked)}))
-    |> Map.drop(Map.keys(answers))
-  end
-
-  defp lost_ms(times), do: Enum.find(Enum.sort(times), &(is_integer(&1) and &1 <= @lost_ms))
-
-  defp node_map(%{outcome: :answered, name: name}, answer, names) do
-    # Other hidden nodes are consoles and tools.
-    connected = answer.connected ++ Enum.filter(answer.hidden, &(&1 in names))
-    node = %{blank(name, :answered) | version: answer.version, connected: connected}
-
-    cond do
-      answer.failure ->
-        %{node | status: :failed, reason: answer.failure}
-
-      not answer.runs ->
-        %{node | status: :no_topology, reason: "it runs #{Words.list(answer.topologies)}"}
-
-      true ->
-        reported = Map.take(answer, [:draining, :interval_ms, :faults, :refused, :omitted])
-        Map.merge(%{node | hears: Map.new(answer.hears, &{&1.name, &1})}, reported)
-    end
-  end
-
-  defp node_map(%{outcome: outcome} = reply, _answer, _names) do
-    status = if outcome in [:stock_or_none, :no_answer], do: outcome, else: :failed
-    %{blank(reply.name, status) | reason: reply.reason}
-  end
-
-  defp blank(name, status) do
-    unknown = Map.new([:version, :reason, :lost_ms, :hears, :connected, :interval_ms], &{&1, nil})
-    empty = %{name: name, status: status, draining: false, faults: [], refused: [], omitted: 0}
-    Map.merge(unknown, empty)
+    findings = Findings.of(map, answers)
+    %{map | findings: Enum.reject(findings, &(&1.code in omitted and Rules.advice?(&1)))}
   end
 
   @doc "Returns whether all connected nodes answered. Nodes without native_gossip count as answering."
@@ -159,13 +108,17 @@ defmodule NativeGossip.ClusterMap do
   @doc "Returns a map that any JSON encoder accepts. `hears` is a list there, and `complete` is added."
   @spec to_map(t) :: map
   def to_map(%__MODULE__{} = map) do
-    nodes =
-      for node <- map.nodes,
-          do: %{node | hears: node.hears && Enum.sort_by(Map.values(node.hears), & &1.name)}
-
-    changes = %{nodes: nodes, at: DateTime.to_iso8601(map.at), complete: complete?(map)}
-    map |> Map.from_struct() |> Map.merge(changes)
+    Map.merge(Map.from_struct(map), %{
+      nodes: Enum.map(map.nodes, &links_as_list/1),
+      at: DateTime.to_iso8601(map.at),
+      complete: complete?(map)
+    })
   end
+
+  defp links_as_list(%{hears: nil} = node), do: node
+
+  defp links_as_list(node),
+    do: %{node | hears: node.hears |> Map.values() |> Enum.sort_by(& &1.name)}
 
   @doc "Formats the map as one line of JSON."
   @spec json(t) :: String.t()
@@ -173,11 +126,11 @@ defmodule NativeGossip.ClusterMap do
 
   @doc false
   @deprecated "Compare heard_ms yourself"
-  def recent?(link, hearer), do: Rules.recent?(link[:heard_ms], hearer[:interval_ms])
+  defdelegate recent?(link, hearer), to: NativeGossip.Deprecated
 
   @doc false
   @deprecated "See the option :timeout of NativeGossip.map/2"
-  def timeouts, do: {6_000, 500..600_000}
+  defdelegate timeouts, to: NativeGossip.Deprecated
 
   defimpl String.Chars do
     def to_string(map), do: @for.text(map)

@@ -32,13 +32,13 @@ defmodule NativeGossip.DashboardPage do
   @spec menu_link(map, map) :: {:ok, String.t()}
   def menu_link(_session, _capabilities), do: {:ok, "Cluster"}
 
-  # Each refresh changes `page`.
+  # LiveView only renders again what has changed, and each refresh changes `page`.
   @doc false
   @spec render(%{:page => map, optional(atom) => term}) :: NativeGossip.Output.Html.t()
   def render(%{page: %{node: node}}) do
-    case :erpc.call(node, NativeGossip, :topologies, [], @timeout_ms) do
+    case topologies(node) do
       [] -> notice("#{node} runs no topology of native_gossip.")
-      running -> tag(:div, Enum.map(Map.keys(Map.new(running)), &topology(node, &1)))
+      names -> tag(:div, Enum.map(names, &topology(node, &1)))
     end
   catch
     :error, {:exception, :undef, _stack} ->
@@ -48,9 +48,15 @@ defmodule NativeGossip.DashboardPage do
       notice("#{node} doesn't answer.")
   end
 
+  defp topologies(node) do
+    for {name, _pid} <- :erpc.call(node, NativeGossip, :topologies, [], @timeout_ms),
+        uniq: true,
+        do: name
+  end
+
   defp topology(node, topology) do
     survey = :erpc.call(node, Survey, :take, [topology, @timeout_ms], 3 * @timeout_ms)
-    map = ClusterMap.assemble(survey, DateTime.utc_now(), [])
+    map = ClusterMap.assemble(survey, DateTime.utc_now(), _omitted = [])
     Html.body(map, Enum.filter(map.nodes, &(&1.name == map.node)))
   end
 

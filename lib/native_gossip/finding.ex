@@ -1,6 +1,5 @@
 defmodule NativeGossip.Finding do
-  alias NativeGossip.Diagnosis.Table
-  alias NativeGossip.Output.Words
+  alias NativeGossip.Diagnosis.{Advice, Table, Template}
 
   @moduledoc """
   A problem that was observed, and what to do about it.
@@ -49,25 +48,21 @@ defmodule NativeGossip.Finding do
           facts: map
         }
 
+  # The order of the table, but `alone` may be the effect of any other finding.
   @order ((Table.codes(:all) -- [:alone]) ++ [:alone]) |> Enum.with_index() |> Map.new()
-
-  # In characters. Facts may come from the network, at any length.
-  @longest_fact 300
 
   @doc false
   @spec new(code :: atom, facts :: Enumerable.t(), os_type :: {atom, atom}) :: t
   def new(code, facts \\ [], {_family, os} \\ :os.type()) do
     facts = Map.new(facts)
-    {^code, level, template, fix} = Table.row(code)
     nodes = List.wrap(facts[:node]) ++ Map.get(facts, :others, [])
 
     %__MODULE__{
       code: code,
-      level: level,
+      level: Table.level(code),
       nodes: Enum.map(nodes, &to_string/1),
-      seen: fill(template, facts),
-      fix:
-        Table.hint(code, os, facts[:code] || facts[:posix]) || Table.advice(code, facts) || fix,
+      seen: Template.fill(Table.seen(code), facts),
+      fix: Advice.fix(code, facts, os),
       facts: facts
     }
   end
@@ -81,44 +76,6 @@ defmodule NativeGossip.Finding do
   @doc false
   @spec sort([finding]) :: [finding] when finding: map
   def sort(findings), do: findings |> Enum.uniq() |> Enum.sort_by(&@order[&1.code])
-
-  @doc false
-  @spec fill(String.t(), map) :: String.t()
-  def fill(template, facts),
-    do: Regex.replace(~r/{(\w+)}/, template, fn _, key -> fact(facts, key) end)
-
-  defp fact(facts, key) do
-    value = Map.fetch!(facts, String.to_existing_atom(key))
-    key |> format(value) |> String.slice(0, @longest_fact) |> Words.printable()
-  end
-
-  defp format(key, node) when key in ["node", "asker"], do: Words.node_name(node)
-  defp format("pair", nil), do: "two nodes"
-  defp format("pair", nodes), do: Enum.map_join(nodes, " and ", &Words.node_name/1)
-  defp format("others", nodes), do: Words.list(nodes, &Words.node_name/1)
-  defp format("family", family), do: if(family == :inet, do: "IPv4", else: "IPv6")
-  defp format(key, reason) when key in ["reason", "said"], do: reason(reason)
-  defp format(key, ms) when key in ["timeout_ms", "off_ms"], do: Words.span(ms)
-  defp format(key, term) when key in ["epmd_module", "other", "option"], do: inspect(term)
-  defp format(key, list) when is_list(list), do: Words.list(list, &format(key, &1))
-  defp format(_key, address) when is_tuple(address), do: Words.address(address)
-  defp format(_key, %{} = interface), do: Words.interface(interface)
-  defp format(_key, value), do: to_string(value)
-
-  defp reason(text) when is_binary(text), do: text |> String.split() |> Enum.join(" ")
-
-  # Erlang's resolver doesn't tell these two apart.
-  defp reason(:nxdomain), do: "the name is unknown, or no name server answers"
-  defp reason(:other_family), do: "it only has addresses of the other IP family"
-
-  defp reason(posix) when is_atom(posix) do
-    case :inet.format_error(posix) do
-      ~c"unknown POSIX error" ++ _ -> "#{posix}"
-      text -> "#{text} (#{posix})"
-    end
-  end
-
-  defp reason(term), do: inspect(term, limit: 20)
 
   defimpl String.Chars do
     defdelegate to_string(finding), to: NativeGossip.Finding, as: :sentence

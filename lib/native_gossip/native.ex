@@ -128,9 +128,13 @@ defmodule NativeGossip.Native do
   @doc "Why the library isn't loaded, and what to do; nil if it is."
   @spec load_error() :: String.t() | nil
   def load_error do
-    with text when text != nil <- :persistent_term.get(__MODULE__, nil) do
-      "the Rust library of native_gossip is missing or can't be loaded (#{text}). " <>
-        "Run `mix deps.compile native_gossip --force`, and build releases for the system that runs them"
+    case :persistent_term.get(__MODULE__, nil) do
+      nil ->
+        nil
+
+      text ->
+        "the Rust library of native_gossip is missing or can't be loaded (#{text}). " <>
+          "Run `mix deps.compile native_gossip --force`, and build releases for the system that runs them"
     end
   end
 

@@ -201,15 +201,7 @@ defmodule NativeGossip.Options do
   """
   @spec validate!(keyword, topology :: atom) :: t
   def validate!(config, topology) do
-    unless Keyword.keyword?(config), do: refuse!(topology, "config", "a keyword list", @hidden)
-
-    with {key, option} <- Keys.near_miss(config, Keyword.keys(@schema)) do
-      given =
-        "#{inspect(key)}; did you mean #{inspect(option)}? Without it, the cluster is less protected"
-
-      refuse!(topology, "config", "a known option", given)
-    end
-
+    check_keys!(config, topology)
     values = for {name, spec} <- @schema, do: {name, value!(config, name, spec, topology)}
     options = __MODULE__ |> struct!(values) |> complete(config)
 
@@ -232,41 +224,81 @@ defmodule NativeGossip.Options do
   @spec max_seeds() :: 256
   def max_seeds, do: @max_seeds
 
+  defp check_keys!(config, topology) do
+    if not Keyword.keyword?(config), do: refuse!(topology, "config", "a keyword list", @hidden)
+
+    case Keys.near_miss(config, Keyword.keys(@schema)) do
+      nil ->
+        :ok
+
+      {key, option} ->
+        given =
+          "#{inspect(key)}; did you mean #{inspect(option)}? Without it, the cluster is less protected"
+
+        refuse!(topology, "config", "a known option", given)
+    end
+  end
+
   defp value!(config, name, spec, topology) do
-    typed = Keyword.get(config, name, spec[:default])
-    given = Type.clean(spec[:type], typed)
+    given = Keyword.get(config, name, spec[:default])
+    cleaned = Type.clean(spec[:type], given)
 
-    # So nil is only valid if it is the default.
-    parsed = if given === spec[:default], do: {:ok, given}, else: Type.parse(spec[:type], given)
-
-    case parsed do
+    case parse(spec, cleaned) do
       {:ok, value} ->
         value
 
       {:error, wrong} ->
-        shown = shown(name, if(wrong === given, do: typed, else: wrong)) <> advice(wrong)
-        refuse!(topology, "option #{inspect(name)}", Type.expected(spec[:type]), shown)
+        # `wrong` may be one element of a list. A whole value is quoted as the user wrote it.
+        quoted = if wrong === cleaned, do: given, else: wrong
+
+        refuse!(
+          topology,
+          "option #{inspect(name)}",
+          Type.expected(spec[:type]),
+          shown(name, quoted) <> advice(wrong)
+        )
     end
   end
 
+  # No type accepts nil, so it is only valid where it is the default.
+  defp parse(spec, value) do
+    if value === spec[:default], do: {:ok, value}, else: Type.parse(spec[:type], value)
+  end
+
+  # Fills in what depends on other options, and gives each option one form.
   defp complete(options, config) do
-    family = Address.family(options.multicast_addr)
-    interfaces = List.wrap(options.multicast_if)
-
-    # Many interfaces have an IPv6 address without carrying multicast.
-    warn? = options.warn_interfaces and family == :inet and not options.broadcast_fallback
-
     %{
       options
-      | if_addr: if(config[:if_addr], do: options.if_addr, else: Address.unspecified(family)),
-        multicast_if: if(:all in interfaces, do: :all, else: options.multicast_if),
+      | if_addr: if_addr(options, config),
+        multicast_if: multicast_if(options),
         broadcast_only:
           options.broadcast_only == true or not Address.multicast?(options.multicast_addr),
-        warn_interfaces: warn? or (interfaces != [] and :all not in interfaces),
+        warn_interfaces: warn_interfaces?(options),
         secret: List.wrap(options.secret),
         allow: List.wrap(options.allow),
-        seeds: for({host, port} <- options.seeds, do: {host, port || options.port})
+        seeds: Enum.map(options.seeds, fn {host, port} -> {host, port || options.port} end)
     }
+  end
+
+  defp if_addr(options, config) do
+    if config[:if_addr],
+      do: options.if_addr,
+      else: Address.unspecified(Address.family(options.multicast_addr))
+  end
+
+  defp multicast_if(%{multicast_if: nil}), do: nil
+
+  defp multicast_if(%{multicast_if: interfaces}),
+    do: if(:all in interfaces, do: :all, else: interfaces)
+
+  defp warn_interfaces?(options) do
+    cond do
+      is_list(multicast_if(options)) -> true
+      # Many interfaces have an IPv6 address without carrying multicast.
+      Address.family(options.multicast_addr) == :inet6 -> false
+      options.broadcast_fallback -> false
+      true -> options.warn_interfaces
+    end
   end
 
   # The only strings that are refused as secrets are blank.
@@ -277,9 +309,11 @@ defmodule NativeGossip.Options do
   defp advice({:system, variable, _default}), do: advice({:system, variable})
 
   defp advice(wrong) do
-    if Type.charlist?(wrong),
-      do: "; this is a charlist: write a string, in double quotes",
-      else: ""
+    if Type.charlist?(wrong) do
+      "; this is a charlist: write a string, in double quotes"
+    else
+      ""
+    end
   end
 
   @spec refuse!(atom, String.t(), String.t(), String.t()) :: no_return

@@ -12,6 +12,17 @@ defmodule NativeGossip.Otp do
   @typedoc "A TCP port with its file descriptor."
   @opaque socket :: {port, integer}
 
+  @type setup_failure ::
+          :cookie
+          | :not_allowed
+          | :timeout
+          | :no_reason
+          | :unknown
+          | {:missing_flags | :tls_alert | :tls_error | :tls_closed, detail :: term}
+
+  # `global` forgets a lost connection when a timer of this length runs out.
+  @loss_kept_ms 3_600_000
+
   # In ms. `global` stands still while it sends to a full connection.
   @global_timeout 500
 
@@ -55,6 +66,24 @@ defmodule NativeGossip.Otp do
 
   defp peer(_other_carrier), do: nil
 
+  @doc "The process that is setting up the connection to a node, or that runs it."
+  @spec owner(node) :: pid | nil
+  def owner(node) do
+    or_else(nil, fn ->
+      {:ok, owner} = :net_kernel.node_info(node, :owner)
+      owner
+    end)
+  end
+
+  @doc "The nodes that `:net_kernel.allow/1` has let in. An empty list allows all. Documented since OTP 28."
+  @spec allowed() :: [node]
+  def allowed do
+    or_else([], fn ->
+      {:ok, nodes} = :net_kernel.allowed()
+      nodes
+    end)
+  end
+
   @doc "The ports that net_kernel is linked to. The socket on which this node listens is among them."
   @spec net_kernel_ports() :: [port]
   def net_kernel_ports do
@@ -94,7 +123,63 @@ defmodule NativeGossip.Otp do
     :persistent_term.get({:net_kernel, :publish_type}, by_flag) == :hidden
   end
 
-  ## Sockets
+  ## The handshake
+
+  @doc "The flags that this node offers in a handshake, and those that it demands."
+  @spec handshake_flags() :: %{offered: non_neg_integer, mandatory: non_neg_integer}
+  def handshake_flags do
+    or_else(%{offered: 0, mandatory: 0}, fn ->
+      {:erts_dflags, offered, mandatory, _, _, _} = :erts_internal.get_dflags()
+      %{offered: offered, mandatory: mandatory}
+    end)
+  end
+
+  @doc "Reads the exit reason of a process that failed to set up a connection. They come from dist_util and inet_tls_dist."
+  @spec setup_failure(reason :: term) :: setup_failure
+  # The digest of the cookie is what this node sends last. If the other side then closes, it rejects the digest.
+  def setup_failure({:recv_challenge_ack_failed, {:error, :closed}}), do: :cookie
+  def setup_failure({:recv_challenge_ack_failed, :bad_cookie}), do: :cookie
+  def setup_failure({:recv_challenge_reply_failed, :bad_cookie}), do: :cookie
+  def setup_failure({:recv_status_failed, :not_allowed}), do: :not_allowed
+  def setup_failure({:check_dflags_failed, missing}), do: {:missing_flags, missing}
+
+  def setup_failure({:ssl_connect_failed, _, _, {:error, {:tls_alert, {_, text}}}}),
+    do: {:tls_alert, text}
+
+  def setup_failure({:ssl_connect_failed, _, _, {:error, reason}}) when is_tuple(reason),
+    do: {:tls_error, reason}
+
+  def setup_failure({_step, {:error, {:tls_alert, {_, text}}}}), do: {:tls_alert, text}
+
+  # With TLS 1.3, a client only learns after the handshake that its certificate was rejected.
+  def setup_failure({{:badmatch, {:error, reason}}, [{:inet_tls_dist, _, _, _} | _]}),
+    do: {:tls_closed, reason}
+
+  def setup_failure(:setup_timer_timeout), do: :timeout
+  def setup_failure(reason) when reason in [:normal, :shutdown, :remarked], do: :no_reason
+  def setup_failure(_other), do: :unknown
+
+  @doc "Recognises the format of a line that dist_util or `global` logs about another node."
+  @spec logged_failure(format :: String.t()) :: :cookie | :missing_flags | :partition | nil
+  def logged_failure(format) do
+    cond do
+      format =~ "Invalid challenge reply" -> :cookie
+      format =~ "since it cannot handle" -> :missing_flags
+      format =~ "overlapping partitions" -> :partition
+      true -> nil
+    end
+  end
+
+  ## Sockets and names
+
+  @doc "Makes a host name lead to this address, in this VM only."
+  @spec add_host(host :: charlist, :inet.ip_address()) :: :ok
+  def add_host(host, address) do
+    or_else(:ok, fn ->
+      :ok = :inet_db.add_host(address, [host])
+      :ok = :inet_db.set_lookup([:file, :native])
+    end)
+  end
 
   @doc "Remembers what `abort/1` needs. A port no longer tells that once it is closing."
   @spec socket(port) :: socket | nil
@@ -127,6 +212,17 @@ defmodule NativeGossip.Otp do
   def global_expects?(node) do
     or_else(false, fn ->
       node in GenServer.call(:global_name_server, :get_known, @global_timeout)
+    end)
+  end
+
+  @doc "Each recent report to `global` that one node has lost another."
+  @spec global_losses() :: [%{reporter: node, lost: node, age_ms: integer}]
+  def global_losses do
+    or_else([], fn ->
+      for {{reporter, lost}, {_, _, timer}} <- :ets.tab2list(:global_lost_connections) do
+        left_ms = Process.read_timer(timer) || 0
+        %{reporter: reporter, lost: lost, age_ms: @loss_kept_ms - left_ms}
+      end
     end)
   end
 

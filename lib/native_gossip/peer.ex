@@ -114,7 +114,7 @@ defmodule NativeGossip.Peer do
 
   @doc false
   @deprecated "See the type state_name"
-  def state_names, do: [:connected, :announced, :waiting, :backing_off, :leaving, :left, :down]
+  defdelegate state_names, to: NativeGossip.Deprecated
 
   @titles ["name", "state", "heard", "from", "interface", "sends", "lost", "clock"]
 

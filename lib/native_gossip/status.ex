@@ -130,10 +130,8 @@ defmodule NativeGossip.Status do
       finding: Enum.map(status.findings, &"#{&1.level}: #{&1}")
     ]
 
-    [
-      title(status)
-      | columns(for {label, texts} <- sections, text <- texts, do: ["#{label}", text])
-    ]
+    rows = for {label, texts} <- sections, text <- texts, do: [Atom.to_string(label), text]
+    [title(status) | columns(rows)]
   end
 
   defp title(status) do

@@ -1,17 +1,8 @@
 defmodule NativeGossip.Telemetry do
   alias NativeGossip.Events
-  alias NativeGossip.Diagnosis.{Rules, Snapshot}
+  alias NativeGossip.Diagnosis.{EventRules, Snapshot}
   alias NativeGossip.Output.Log
   alias NativeGossip.Topology.{Directory, Event}
-
-  rows =
-    for name <- Events.names() do
-      {always, optional} = Events.fields(name)
-      fields = Enum.split_with(always ++ optional, &Event.measurement?/1)
-      format = &if(&1 in optional, do: "`#{&1}`?", else: "`#{&1}`")
-      cells = for list <- Tuple.to_list(fields), do: [Enum.map_join(list, ", ", format), " | "]
-      "| `#{inspect(Events.telemetry(name))}` | #{cells}#{Events.meaning(name)} |\n"
-    end
 
   @moduledoc """
   The `:telemetry` events and metrics of `NativeGossip.Strategy`.
@@ -26,9 +17,7 @@ defmodule NativeGossip.Telemetry do
   keeps recurring is emitted less and less often, so use `poll/0` or `NativeGossip.counters/1` for exact numbers.
   libcluster also emits `[:libcluster, :connect_node, :ok | :error]` for each attempt.
 
-  | event | measurements | metadata | when |
-  |---|---|---|---|
-  #{rows}
+  #{Event.markdown()}
   ## Fields
 
   | field | meaning |
@@ -58,6 +47,9 @@ defmodule NativeGossip.Telemetry do
   # Metadata with few values. Node names aren't among them: anyone can forge those.
   @tags [:cause, :fault, :warning, :outcome]
 
+  @durations [:off_ms, :by_ms, :waited_ms]
+
+  # The id of the log's handler, and the short names of the events that it gets.
   @log "native_gossip.log"
   @logged Map.new(Events.names() -- [:cluster_polled], &{Events.telemetry(&1), &1})
 
@@ -77,14 +69,17 @@ defmodule NativeGossip.Telemetry do
   A topology that doesn't answer counts as one finding, with `Node.list/0` as its connected peers.
   """
   @spec poll() :: :ok
-  def poll do
-    Enum.each(Directory.all(), fn entry ->
-      with %{} = gauges <- measure(Snapshot.take(entry)),
-           do: Event.emit(entry.topology, {:cluster_polled, gauges})
-    end)
+  def poll, do: Enum.each(Directory.all(), &poll/1)
+
+  defp poll(entry) do
+    case Snapshot.take(entry) do
+      {:ok, snapshot} -> Event.emit(entry.topology, {:cluster_polled, gauges(snapshot)})
+      {:error, %ArgumentError{} = _stopped} -> :ok
+      {:error, _timeout} -> Event.emit(entry.topology, {:cluster_polled, gauges_without_answer()})
+    end
   end
 
-  defp measure({:ok, %{status: status} = snapshot}) do
+  defp gauges(%{status: status} = snapshot) do
     %{
       connected_peers: status.peers.connected + status.peers.leaving,
       unconnected_peers: snapshot.unconnected,
@@ -92,9 +87,7 @@ defmodule NativeGossip.Telemetry do
     }
   end
 
-  defp measure({:error, %ArgumentError{}}), do: :stopped
-
-  defp measure({:error, _timeout}),
+  defp gauges_without_answer,
     do: %{connected_peers: length(Node.list()), unconnected_peers: 0, findings: 1}
 
   @doc """
@@ -109,27 +102,38 @@ defmodule NativeGossip.Telemetry do
   """
   @spec metrics() :: [struct]
   def metrics do
-    if not Code.ensure_loaded?(Telemetry.Metrics),
-      do: raise(~S(metrics/0 needs {:telemetry_metrics, "~> 1.0"} in the deps of your mix.exs))
+    if not Code.ensure_loaded?(Telemetry.Metrics) do
+      raise ~S(metrics/0 needs {:telemetry_metrics, "~> 1.0"} in the deps of your mix.exs)
+    end
 
-    for name <- Events.names() -- [:heartbeat_sent, :heartbeat_received],
-        {fields, _optional} = Events.fields(name),
-        measurement <- Enum.filter([:count | fields], &Event.measurement?/1) do
-      {kind, tags, options} = metric(measurement)
-      tags = [:topology | Enum.filter(fields, &(&1 in tags))]
+    Enum.flat_map(Events.names() -- [:heartbeat_sent, :heartbeat_received], &metrics_of/1)
+  end
+
+  defp metrics_of(name) do
+    {fields, _optional} = Events.fields(name)
+
+    for measurement <- [:count | fields], Event.measurement?(measurement) do
       path = Enum.join(Events.telemetry(name) ++ [measurement], ".")
-      options = [tags: tags, description: Events.meaning(name)] ++ options
-      apply(Telemetry.Metrics, kind, [path, options])
+
+      options =
+        [tags: tags(measurement, fields), description: Events.meaning(name)] ++ unit(measurement)
+
+      # With `apply`, this compiles without the optional dependency.
+      apply(Telemetry.Metrics, metric_type(measurement), [path, options])
     end
   end
 
-  defp metric(:count), do: {:counter, @tags, []}
-  defp metric(:packets), do: {:sum, @tags, []}
+  defp metric_type(:count), do: :counter
+  defp metric_type(:packets), do: :sum
+  defp metric_type(_gauge), do: :last_value
 
-  defp metric(time) when time in [:off_ms, :by_ms, :waited_ms],
-    do: {:last_value, [:node | @tags], unit: :millisecond}
+  defp tags(measurement, fields) do
+    allowed = if measurement in @durations, do: [:node | @tags], else: @tags
+    [:topology | Enum.filter(fields, &(&1 in allowed))]
+  end
 
-  defp metric(_gauge), do: {:last_value, @tags, []}
+  defp unit(measurement) when measurement in @durations, do: [unit: :millisecond]
+  defp unit(_measurement), do: []
 
   @doc """
   Attaches the handler that logs events. The application does this when it starts.
@@ -147,22 +151,32 @@ defmodule NativeGossip.Telemetry do
 
   @doc "Stops logging events, for example to log them with your own handler and `NativeGossip.Events`."
   @spec detach_log() :: :ok
-  def detach_log, do: with({:error, :not_found} <- :telemetry.detach(@log), do: :ok)
+  def detach_log do
+    _ok_or_not_found = :telemetry.detach(@log)
+    :ok
+  end
 
   @doc false
   @spec log([atom], map, map, nil) :: :ok
   def log(event, measurements, metadata, nil) do
-    {name, fields} = {@logged[event], Map.merge(metadata, measurements)}
-    finding = Rules.of_event({name, fields})
+    name = Map.fetch!(@logged, event)
+    fields = Map.merge(metadata, measurements)
 
     Log.write(
       Events.level(name, fields),
       Events.sentence(name, fields),
       fields,
-      finding && finding.code
+      finding_code(name, fields)
     )
   rescue
     # Telemetry would detach the handler for good.
     _error -> :logger.warning("#{inspect(event)} #{inspect(Map.merge(metadata, measurements))}")
+  end
+
+  defp finding_code(name, fields) do
+    case EventRules.of_event({name, fields}) do
+      nil -> nil
+      finding -> finding.code
+    end
   end
 end

@@ -30,14 +30,15 @@ defmodule NativeGossip.Upgrade do
 
   @doc "Raises `ArgumentError` if a strategy has no supervisor that can restart it."
   @spec check_topologies() :: :ok
-  def check_topologies, do: Enum.each(Directory.all(), &child/1)
+  def check_topologies, do: Enum.each(Directory.all(), &child!/1)
 
   @doc "Stops all strategies, and returns when their sockets are closed."
   @spec stop_topologies() :: :ok
   def stop_topologies do
-    children = Enum.flat_map(Directory.all(), &child/1)
+    children = Enum.flat_map(Directory.all(), &child!/1)
     :persistent_term.put(@stopped, Enum.uniq(:persistent_term.get(@stopped, []) ++ children))
     for {supervisor, id} <- children, do: :ok = Supervisor.terminate_child(supervisor, id)
+
     # The other version may not have the module.
     :ok = Epmd.uninstall()
     await_closed(System.monotonic_time(:millisecond) + @loops_timeout)
@@ -46,14 +47,9 @@ defmodule NativeGossip.Upgrade do
   @doc "Restarts the stopped strategies. Tries all of them, then raises if any failed."
   @spec start_topologies() :: :ok
   def start_topologies do
-    failed =
-      for {supervisor, id} <- :persistent_term.get(@stopped, []),
-          {:error, reason} <- [restart(supervisor, id)],
-          do: {id, reason}
-
+    failed = Enum.flat_map(:persistent_term.get(@stopped, []), &restart/1)
     _existed? = :persistent_term.erase(@stopped)
-    if failed != [], do: raise(refused(failed))
-    :ok
+    if failed == [], do: :ok, else: raise(refused(failed))
   end
 
   # The supervisor has the options that it was started with, so a correction needs its restart.
@@ -73,23 +69,28 @@ defmodule NativeGossip.Upgrade do
 
   defp format_reason(reason), do: Exception.format_exit(reason)
 
-  defp restart(supervisor, id) do
+  # Returns a list with the failure, if there is one.
+  defp restart({supervisor, id}) do
     case Supervisor.restart_child(supervisor, id) do
-      {:error, :running} -> :ok
-      started_or_not -> started_or_not
+      {:error, :running} -> []
+      {:error, reason} -> [{id, reason}]
+      _started -> []
     end
   catch
     # The supervisor is gone, and starts its children when it returns.
-    :exit, {:noproc, _} -> :ok
+    :exit, {:noproc, _} -> []
   end
 
-  defp child(%{topology: topology, strategy: strategy} = entry) do
+  # Returns an empty list if the strategy has just stopped.
+  defp child!(entry) do
     case Directory.child(entry) do
       {supervisor, %{id: id}} ->
         [{supervisor, id}]
 
       nil ->
-        if Process.alive?(strategy), do: raise(ArgumentError, no_supervisor(topology)), else: []
+        if Process.alive?(entry.strategy),
+          do: raise(ArgumentError, no_supervisor(entry.topology)),
+          else: []
     end
   end
 

@@ -19,25 +19,26 @@ defmodule Mix.NativeGossip.Library do
   defp precompiled(_build) do
     system = system()
 
-    target =
-      Enum.find_value(targets(), "none", fn {pattern, target} -> system =~ pattern && target end)
-
-    case File.read(Path.join(@folder, target)) do
-      {:ok, library} -> {:ok, verify!(library, target)}
-      {:error, _} -> {:error, missing(system, File.ls(@folder))}
+    with {_pattern, target} <-
+           Enum.find(targets(), fn {pattern, _target} -> system =~ pattern end),
+         {:ok, library} <- File.read(Path.join(@folder, target)) do
+      {:ok, verify!(library, target)}
+    else
+      _unknown_or_absent -> {:error, missing(system, File.ls(@folder))}
     end
   end
 
   # The system to compile for: Cargo's target, that of Nerves, or this one.
   defp system do
-    nerves = for part <- ~w(ARCH CPU OS ABI), do: System.get_env("TARGET_#{part}", "")
-
-    cond do
-      target = System.get_env("CARGO_BUILD_TARGET") -> target
-      hd(nerves) != "" -> Enum.join(nerves, "-")
-      true -> List.to_string(:erlang.system_info(:system_architecture))
+    case System.get_env() do
+      %{"CARGO_BUILD_TARGET" => target} -> target
+      %{"TARGET_ARCH" => arch} when arch != "" -> nerves_system()
+      %{} -> List.to_string(:erlang.system_info(:system_architecture))
     end
   end
+
+  defp nerves_system,
+    do: Enum.map_join(~w(ARCH CPU OS ABI), "-", &System.get_env("TARGET_#{&1}", ""))
 
   # The systems as Erlang, Nerves or Rust names them, and the target that Rust built the library for.
   defp targets do
@@ -58,13 +59,14 @@ defmodule Mix.NativeGossip.Library do
   defp verify!(library, target) do
     checksum = Base.encode16(:crypto.hash(:sha256, library), case: :lower)
 
-    if File.read!(Path.join(@folder, "SHA256SUMS")) =~ "#{checksum}  #{target}\n",
-      do: library,
-      else:
-        Mix.raise("""
-        #{Path.join(File.cwd!(), @folder)}/#{target} is damaged: its checksum isn't the one in SHA256SUMS.
-        Fetch the package again: mix deps.clean native_gossip && mix deps.get\
-        """)
+    if File.read!(Path.join(@folder, "SHA256SUMS")) =~ "#{checksum}  #{target}\n" do
+      library
+    else
+      Mix.raise("""
+      #{Path.join(File.cwd!(), @folder)}/#{target} is damaged: its checksum isn't the one in SHA256SUMS.
+      Fetch the package again: mix deps.clean native_gossip && mix deps.get\
+      """)
+    end
   end
 
   defp missing(_system, {:error, _}),
@@ -81,7 +83,7 @@ defmodule Mix.NativeGossip.Library do
     failed = "#{why}\nSo it is built from source, but"
 
     cargo = System.find_executable("cargo")
-    if !cargo, do: Mix.raise("#{failed} cargo isn't in PATH.\n#{remedy()}")
+    if cargo == nil, do: Mix.raise("#{failed} cargo isn't in PATH.\n#{remedy()}")
 
     case System.cmd(cargo, arguments) do
       {output, 0} -> File.read!(library(output))

@@ -48,10 +48,7 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
   def run(arguments) do
     flags = Arguments.parse!(arguments, @switches)
     load_config()
-    topology = flags[:topology] && String.to_atom(flags[:topology])
-    options = [topology: topology, child: child(flags[:child]), progress: &progress(&1, flags)]
-    config = if config(flags) == [], do: [], else: [config: config(flags)]
-    report = Doctor.run(options ++ config ++ Keyword.take(flags, Keyword.keys(@options)))
+    report = Doctor.run(doctor_options(flags))
 
     IO.puts(
       if flags[:json], do: Report.json(report), else: Report.text(report, IO.ANSI.enabled?())
@@ -74,7 +71,16 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
       )
   end
 
-  defp child(nil), do: nil
+  defp doctor_options(flags) do
+    given =
+      Enum.flat_map(flags, fn
+        {:topology, name} -> [topology: String.to_atom(name)]
+        {:child, code} -> [child: child(code)]
+        {name, _value} = flag -> if Keyword.has_key?(@options, name), do: [flag], else: []
+      end)
+
+    given ++ config_option(flags) ++ progress_option(flags)
+  end
 
   # The whole child may be pasted, too.
   defp child(code) do
@@ -87,19 +93,27 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
     # Its message may quote a secret.
     error ->
       raise ArgumentError,
-            "--child isn't Elixir code that runs here (#{inspect(error.__struct__)}). Put it in single quotes, and set the variables that it reads"
+            "--child isn't Elixir code that runs here (#{inspect(error.__struct__)}). " <>
+              "Put it in single quotes, and set the variables that it reads"
   end
 
-  defp config(flags) do
-    for {name, type} <- @config, Keyword.has_key?(flags, name) do
-      case Keyword.get_values(flags, name) do
-        values when type == :keep -> {name, values}
-        [value] -> {name, value}
-      end
+  defp config_option(flags) do
+    config =
+      for {name, type} <- @config,
+          Keyword.has_key?(flags, name),
+          do: {name, value(flags, name, type)}
+
+    if config == [], do: [], else: [config: config]
+  end
+
+  defp value(flags, name, :keep), do: Keyword.get_values(flags, name)
+  defp value(flags, name, _type), do: flags[name]
+
+  defp progress_option(flags) do
+    if IO.ANSI.enabled?() and flags[:json] != true do
+      [progress: &IO.puts(:stderr, IO.ANSI.format([:faint, &1]))]
+    else
+      []
     end
-  end
-
-  defp progress(line, flags) do
-    if IO.ANSI.enabled?() && !flags[:json], do: IO.puts(:stderr, IO.ANSI.format([:faint, line]))
   end
 end

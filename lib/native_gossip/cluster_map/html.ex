@@ -27,21 +27,28 @@ defmodule NativeGossip.ClusterMap.Html do
 
   @spec html(ClusterMap.t()) :: String.t()
   def html(map) do
-    nodes = table(~w(node status version), for(n <- map.nodes, do: [n.name, n.status, n.version]))
-    content = [body(map, Outline.nodes(map)), tag(:h5, "Nodes"), nodes]
+    rows = Enum.map(map.nodes, &[&1.name, &1.status, &1.version])
+
+    content = [
+      body(map, Outline.nodes(map)),
+      tag(:h5, "Nodes"),
+      table(~w(node status version), rows)
+    ]
+
     IO.iodata_to_binary([@head, render(content), "</html>\n"])
   end
 
   @doc "The findings, the picture, and the peers of these nodes."
   @spec body(ClusterMap.t(), [ClusterMap.node_map()]) :: NativeGossip.Output.Html.t()
   def body(map, nodes) do
-    [{verdict, _warnings} | _notes] = sections = Outline.sections(map)
+    {headings, findings} = Enum.unzip(Outline.sections(map))
+    verdict = hd(headings)
 
     tag(:div, [class: "text-break"], [
       tag(:h5, verdict),
-      for({_heading, items} <- sections, do: Enum.map(items, &finding/1)),
+      findings |> Enum.concat() |> Enum.map(&finding/1),
       tag(:div, [class: "card p-3 mb-4"], [tag(:p, Outline.summary(map)), picture(map)]),
-      for(%{hears: %{}} = node <- nodes, do: [tag(:h5, "Peers of #{node.name}"), peers(node)])
+      Enum.map(nodes, &peers/1)
     ])
   end
 
@@ -53,28 +60,48 @@ defmodule NativeGossip.ClusterMap.Html do
 
   defp finding(text), do: tag(:p, text)
 
-  # Nodes that need attention come first.
   defp picture(map) do
     nodes = Outline.nodes(map)
-    numbered = Enum.with_index(nodes, &{"#{&2 + 1}. #{&1.name}", Outline.condition(map, &1)})
-    {trouble, rest} = Enum.split_with(numbered, fn {_, {kind, _}} -> kind in [:faulty, :lost] end)
-    trouble = for {name, {_kind, words}} <- trouble, do: tag(:p, tag(:strong, "#{name} #{words}"))
-    rest = for {name, _condition} <- rest, do: tag(:div, [class: "col-sm-6"], name)
 
     tag(:div, [class: "row"], [
       tag(:div, [class: "col-lg-5"], Picture.svg(map, nodes)),
-      tag(:div, [class: "col-lg-7"], [trouble, tag(:div, [class: "row"], rest)])
+      tag(:div, [class: "col-lg-7"], legend(map, nodes))
     ])
   end
+
+  # The names behind the picture's numbers. Nodes that need attention come first.
+  defp legend(map, nodes) do
+    entries =
+      for {node, number} <- Enum.with_index(nodes, 1) do
+        {condition, remark} = Outline.condition(map, node)
+        %{label: "#{number}. #{node.name}", condition: condition, remark: remark}
+      end
+
+    {troubled, others} = Enum.split_with(entries, &(&1.condition in [:faulty, :lost]))
+
+    [
+      Enum.map(troubled, &tag(:p, tag(:strong, "#{&1.label} #{&1.remark}"))),
+      tag(:div, [class: "row"], Enum.map(others, &tag(:div, [class: "col-sm-6"], &1.label)))
+    ]
+  end
+
+  defp peers(%{hears: nil}), do: []
 
   defp peers(node) do
     rows =
       for {name, link} <- Enum.sort(node.hears) do
-        heard = link.heard_ms && "#{Words.span(link.heard_ms)} ago"
-        lost = link.loss && "#{round(link.loss)} %"
-        [name, link.state, heard, link.address, link.interface, lost]
+        [name, link.state, ago(link.heard_ms), link.address, link.interface, percent(link.loss)]
       end
 
-    tag(:div, [class: "card mb-4"], table(~w(name state heard from interface lost), rows))
+    [
+      tag(:h5, "Peers of #{node.name}"),
+      tag(:div, [class: "card mb-4"], table(~w(name state heard from interface lost), rows))
+    ]
   end
+
+  defp ago(nil), do: ""
+  defp ago(ms), do: "#{Words.span(ms)} ago"
+
+  defp percent(nil), do: ""
+  defp percent(loss), do: "#{round(loss)} %"
 end

@@ -12,17 +12,22 @@ defmodule NativeGossip.ClusterMap.Outline do
   # Findings shown for each code. The JSON has all.
   @shown 10
 
-  @doc "The nodes to show, by name. If there are too many, the asking node and those with warnings take priority."
+  @doc "The nodes to show, by name. If there are too many, the asking node, lost nodes and those with warnings take priority."
   @spec nodes(ClusterMap.t()) :: [ClusterMap.node_map()]
   def nodes(map) do
     warned = for %{level: :warning} = finding <- map.findings, name <- finding.nodes, do: name
-    mentions = Enum.frequencies(warned)
+    warnings_per_node = Enum.frequencies(warned)
 
     map.nodes
     |> Enum.filter(&shown?/1)
-    |> Enum.sort_by(&{&1.name != map.node, &1.lost_ms == nil, -Map.get(mentions, &1.name, 0)})
+    |> Enum.sort_by(&priority(&1, map.node, warnings_per_node), :desc)
     |> Enum.take(@drawn)
     |> Enum.sort_by(& &1.name)
+  end
+
+  # Compared from left to right, and true is greater than false.
+  defp priority(node, asker, warnings_per_node) do
+    {node.name == asker, node.lost_ms != nil, Map.get(warnings_per_node, node.name, 0)}
   end
 
   defp shown?(node), do: node.status != :gone or node.lost_ms != nil
@@ -32,8 +37,8 @@ defmodule NativeGossip.ClusterMap.Outline do
     total = Enum.count(map.nodes, &shown?/1)
     lost = Enum.count(map.nodes, &(&1.lost_ms != nil))
     answered = Enum.count(map.nodes, &(&1.status == :answered))
-    gone = if lost > 0, do: ", #{lost} gone"
-    drawn = if total > @drawn, do: ", #{@drawn} drawn"
+    gone = if lost > 0, do: ", #{lost} gone", else: ""
+    drawn = if total > @drawn, do: ", #{@drawn} drawn", else: ""
 
     printable(
       "#{map.topology}: #{count(total, "node")}, #{answered} answered#{gone}#{drawn}. " <>
@@ -50,7 +55,7 @@ defmodule NativeGossip.ClusterMap.Outline do
 
     cond do
       codes != [] -> {:faulty, "has a finding: #{list(codes)}"}
-      node.lost_ms -> {:lost, "gone for #{span(node.lost_ms)}"}
+      node.lost_ms != nil -> {:lost, "gone for #{span(node.lost_ms)}"}
       node.status == :not_asked -> {:unknown, "not asked"}
       true -> {:healthy, ""}
     end
@@ -60,7 +65,7 @@ defmodule NativeGossip.ClusterMap.Outline do
   @spec sections(ClusterMap.t()) :: [{String.t(), [ClusterMap.finding() | String.t()]}, ...]
   def sections(map) do
     {warnings, notes} = Enum.split_with(map.findings, &(&1.level == :warning))
-    lost = Enum.count(map.nodes, & &1.lost_ms)
+    lost = Enum.count(map.nodes, &(&1.lost_ms != nil))
 
     verdict =
       cond do
@@ -73,13 +78,15 @@ defmodule NativeGossip.ClusterMap.Outline do
   end
 
   defp section(noun, findings) do
-    items =
-      for alike <- Enum.chunk_by(findings, & &1.code) do
-        {shown, rest} = Enum.split(alike, @shown)
-        if rest == [], do: shown, else: shown ++ ["and #{length(rest)} more"]
-      end
+    items = findings |> Enum.chunk_by(& &1.code) |> Enum.flat_map(&shorten/1)
+    {"#{count(length(findings), noun)}:", items}
+  end
 
-    {"#{count(length(findings), noun)}:", Enum.concat(items)}
+  defp shorten(findings) do
+    case Enum.split(findings, @shown) do
+      {all, []} -> all
+      {first, rest} -> first ++ ["and #{length(rest)} more"]
+    end
   end
 
   @doc "Says which nodes report a finding, in front of its sentence."

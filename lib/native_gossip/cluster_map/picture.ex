@@ -6,84 +6,121 @@ defmodule NativeGossip.ClusterMap.Picture do
   import NativeGossip.Output.Html
 
   alias NativeGossip.ClusterMap
-  alias NativeGossip.ClusterMap.{Findings, Outline}
+  alias NativeGossip.ClusterMap.{Edges, Outline}
 
   # With more faulty links, labels would hide each other, and are only tooltips.
-  @labelled 4
+  @max_labels 4
+
+  @margin 20
 
   @colours [healthy: "#1a7f37", faulty: "#d1242f", lost: "#bf7c00", unknown: "#6e7781"]
+
+  @labels [
+    not_connected: "not connected",
+    no_answer: "no answer",
+    one_way: "one way",
+    not_heard: "not heard",
+    lossy: "lossy"
+  ]
 
   @spec svg(ClusterMap.t(), [ClusterMap.node_map()]) :: NativeGossip.Output.Html.t()
   def svg(map, nodes) do
     count = length(nodes)
     radius = max(140, 5 * count)
-    places = Map.new(Enum.with_index(nodes, &{&1.name, place(&2 / count, radius)}))
-    {healthy, faults} = map |> links(nodes) |> Enum.split_with(&(elem(&1, 0) == :healthy))
-    path = for {:healthy, a, b} <- healthy, do: "M#{point(places[a])}L#{point(places[b])}"
-    {width, height} = {radius + 20, if(count > 2, do: radius + 20, else: 30)}
-    box = "#{-width} #{-height} #{2 * width} #{2 * height}"
+    points = ring(nodes, radius)
+    {healthy, faulty} = map |> Edges.between(nodes) |> Enum.split_with(&(&1.state == :healthy))
+    labelled? = length(faulty) <= @max_labels
 
-    tag(:svg, [viewBox: box, "text-anchor": "middle", "font-weight": "bold", "font-size": 13], [
-      tag(:path, [d: path, stroke: @colours[:healthy], "stroke-width": min(2, 4 / count)], []),
-      Enum.map(faults, &fault(&1, places, length(faults) <= @labelled)),
-      Enum.with_index(nodes, &dot(&1, &2 + 1, places[&1.name], Outline.condition(map, &1)))
-    ])
-  end
-
-  defp place(turn, radius) do
-    angle = :math.pi() * (1 + 2 * turn)
-    {round(radius * :math.cos(angle)), round(radius * :math.sin(angle))}
-  end
-
-  defp links(map, nodes) do
-    nodes = Enum.reject(nodes, & &1.lost_ms)
-    pairs = Map.new(Enum.concat(Findings.matrix(map, nodes, nodes)), &{{&1.from, &1.to}, &1})
-    frozen = for %{status: :no_answer, name: name} <- nodes, do: name
-    lossy = Enum.filter(map.findings, &(&1.code == :lossy))
-
-    lossy? = fn ends ->
-      Enum.any?(lossy, &(ends -- &1.nodes == [] and &1.faulty -- ends == []))
-    end
-
-    for {{a, b}, pair} <- pairs, a < b and pair.connected != nil do
-      # Heartbeats of a one-way link only pass from the first node to the second.
-      case {pair.hearing, pairs[{b, a}].hearing, a in frozen or b in frozen} do
-        _ when not pair.connected -> {"not connected", a, b}
-        {_, _, true} -> {"no answer", a, b}
-        {:deaf, :heard, _} -> {"one way", a, b}
-        {:heard, :deaf, _} -> {"one way", b, a}
-        {one, other, _} when :deaf in [one, other] -> {"not heard", a, b}
-        _heard -> {if(lossy?.([a, b]), do: "lossy", else: :healthy), a, b}
+    dots =
+      for {node, number} <- Enum.with_index(nodes, 1) do
+        {condition, _remark} = Outline.condition(map, node)
+        dot(node.name, number, points[node.name], condition)
       end
-    end
-  end
 
-  defp fault({words, a, b}, places, label?) do
-    {{x1, y1}, {x2, y2}} = {places[a], places[b]}
-    along = &"translate(#{x1 + (x2 - x1) * &1} #{y1 + (y2 - y1) * &1})"
-    degrees = round(:math.atan2(y2 - y1, x2 - x1) * 180 / :math.pi())
-    dashes = if words == "not connected", do: 6, else: 0
-    line = [d: "M#{x1} #{y1}L#{x2} #{y2}", stroke: @colours[:faulty], "stroke-dasharray": dashes]
-    arrow = [d: "M10 0L-8 8V-8z", transform: "#{along.(0.8)} rotate(#{degrees})"]
-    halo = [stroke: "white", "stroke-width": 7, "paint-order": "stroke"]
+    attributes = [
+      viewBox: view_box(radius, count),
+      "text-anchor": "middle",
+      "font-weight": "bold",
+      "font-size": 13
+    ]
 
-    tag(:g, [fill: @colours[:faulty], "stroke-width": if(label?, do: 3, else: 1)], [
-      tag(:title, "#{words}: #{a} to #{b}"),
-      tag(:path, line, []),
-      if(words == "one way", do: tag(:path, arrow, [])),
-      if(label?, do: tag(:text, [transform: along.(0.45), dy: 5] ++ halo, words))
+    tag(:svg, attributes, [
+      healthy_edges(healthy, points),
+      Enum.map(faulty, &faulty_edge(&1, points, labelled?)),
+      dots
     ])
   end
 
-  defp dot(node, number, place, {condition, _words}) do
+  # The first node is on the left, and the centre is at 0, 0.
+  defp ring(nodes, radius) do
+    count = length(nodes)
+
+    for {node, index} <- Enum.with_index(nodes), into: %{} do
+      angle = :math.pi() * (1 + 2 * (index / count))
+      {node.name, {round(radius * :math.cos(angle)), round(radius * :math.sin(angle))}}
+    end
+  end
+
+  # One or two nodes lie on a horizontal line.
+  defp view_box(radius, count) do
+    half_width = radius + @margin
+    half_height = if count > 2, do: half_width, else: 30
+    "#{-half_width} #{-half_height} #{2 * half_width} #{2 * half_height}"
+  end
+
+  # One path for all of them: 200 nodes have 20,000 edges.
+  defp healthy_edges(edges, points) do
+    path = Enum.map(edges, &line(points[&1.from], points[&1.to]))
+
+    tag(
+      :path,
+      [d: path, stroke: @colours[:healthy], "stroke-width": min(2, 4 / map_size(points))],
+      []
+    )
+  end
+
+  defp faulty_edge(edge, points, labelled?) do
+    from = points[edge.from]
+    to = points[edge.to]
+    words = @labels[edge.state]
+    dashes = if edge.state == :not_connected, do: 6, else: 0
+
+    tag(:g, [fill: @colours[:faulty], "stroke-width": if(labelled?, do: 3, else: 1)], [
+      tag(:title, "#{words}: #{edge.from} to #{edge.to}"),
+      tag(:path, [d: line(from, to), stroke: @colours[:faulty], "stroke-dasharray": dashes], []),
+      if(edge.state == :one_way, do: arrow(from, to), else: []),
+      if(labelled?, do: label(words, from, to), else: [])
+    ])
+  end
+
+  defp arrow({x1, y1} = from, {x2, y2} = to) do
+    degrees = round(:math.atan2(y2 - y1, x2 - x1) * 180 / :math.pi())
+
+    tag(
+      :path,
+      [d: "M10 0L-8 8V-8z", transform: "#{move_along(from, to, 0.8)} rotate(#{degrees})"],
+      []
+    )
+  end
+
+  defp label(words, from, to) do
+    halo = [stroke: "white", "stroke-width": 7, "paint-order": "stroke"]
+    tag(:text, [transform: move_along(from, to, 0.45), dy: 5] ++ halo, words)
+  end
+
+  defp dot(name, number, {x, y}, condition) do
     radius = if condition == :healthy, do: 12, else: 16
 
-    tag(:g, [transform: "translate(#{point(place)})"], [
-      tag(:title, node.name),
+    tag(:g, [transform: "translate(#{x} #{y})"], [
+      tag(:title, name),
       tag(:circle, [r: radius, fill: @colours[condition]], []),
       tag(:text, [y: 5, fill: "white"], number)
     ])
   end
 
-  defp point({x, y}), do: "#{x} #{y}"
+  defp line({x1, y1}, {x2, y2}), do: "M#{x1} #{y1}L#{x2} #{y2}"
+
+  defp move_along({x1, y1}, {x2, y2}, fraction) do
+    "translate(#{x1 + (x2 - x1) * fraction} #{y1 + (y2 - y1) * fraction})"
+  end
 end

@@ -1,76 +1,98 @@
 defmodule NativeGossip.ClusterMap.Reports do
   @moduledoc false
   # Merges the findings that the nodes report, so that one fault is one finding, at the node that has it.
+  #
+  # A report about exactly one other node concerns the *link* between the two. Its other end may report the same problem.
 
   alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Output.Words
 
+  # Codes that say that a connection fails, and those that also say why.
   @vague [:not_connected, :unknown, :kept_apart]
-  @obstacles Table.codes(:connection) -- @vague
+  @specific Table.codes(:connection) -- @vague
 
-  @typedoc "A finding with the node that reports it."
-  @type report :: {by :: String.t(), finding :: map}
+  @type report :: {reporter :: String.t(), finding :: map}
 
   @doc "Returns the findings, each with `seen_by` and `faulty`."
   @spec merge([report]) :: [map]
   def merge(reports) do
-    {of_links, others} = reports |> without_vague() |> Enum.split_with(&link/1)
-    alike = Enum.group_by(others, &elem(&1, 1), &elem(&1, 0))
-
-    for({finding, by} <- Enum.sort(alike), do: Map.merge(finding, at(finding.nodes, by))) ++
-      Enum.flat_map(Enum.group_by(of_links, &elem(&1, 1).code), &blame(elem(&1, 1)))
+    {of_links, others} = reports |> without_vague() |> Enum.split_with(&(link(&1) != nil))
+    merge_identical(others) ++ merge_links(of_links)
   end
 
-  defp at([], by), do: %{seen_by: by, faulty: by}
-  defp at(nodes, by), do: %{seen_by: by, faulty: nodes}
-
-  defp link({by, %{nodes: [other]}}), do: Enum.sort([by, other])
+  defp link({reporter, %{nodes: [other]}}), do: Enum.sort([reporter, other])
   defp link(_about_itself_or_a_pair), do: nil
 
-  # Some nodes know the obstacle sooner than others.
+  # Some nodes know the cause sooner than others.
   defp without_vague(reports) do
-    known =
-      for {_, %{code: code} = it} = report when code in @obstacles <- reports,
-          do: [it.nodes, link(report)]
+    explained =
+      reports
+      |> Enum.filter(fn {_reporter, finding} -> finding.code in @specific end)
+      |> Enum.flat_map(&subjects/1)
+      |> MapSet.new()
 
-    known = MapSet.new(Enum.concat(known))
-
-    Enum.reject(reports, fn {_by, finding} = report ->
-      finding.code in @vague and (finding.nodes in known or link(report) in known)
+    Enum.reject(reports, fn {_reporter, finding} = report ->
+      finding.code in @vague and Enum.any?(subjects(report), &(&1 in explained))
     end)
+  end
+
+  defp subjects({_reporter, finding} = report), do: [finding.nodes, link(report)]
+
+  defp merge_identical(reports) do
+    reports
+    |> Enum.group_by(fn {_reporter, finding} -> finding end, fn {reporter, _finding} ->
+      reporter
+    end)
+    |> Enum.sort()
+    |> Enum.map(fn {finding, reporters} ->
+      faulty = if finding.nodes == [], do: reporters, else: finding.nodes
+      Map.merge(finding, %{seen_by: reporters, faulty: faulty})
+    end)
+  end
+
+  defp merge_links(reports) do
+    reports
+    |> Enum.group_by(fn {_reporter, finding} -> finding.code end)
+    |> Enum.flat_map(fn {_code, alike} -> merge_by_suspects(alike) end)
+  end
+
+  defp merge_by_suspects(reports) do
+    links_per_node =
+      reports |> Enum.map(&link/1) |> Enum.uniq() |> Enum.concat() |> Enum.frequencies()
+
+    reports
+    |> Enum.group_by(&suspects(&1, links_per_node))
+    |> Enum.sort()
+    |> Enum.map(fn {suspects, reports} -> combine(reports, suspects) end)
   end
 
   # A problem on several links of one node is that node's. With only one link, either end may have it.
-  defp blame(reports) do
-    links = reports |> Enum.map(&link/1) |> Enum.uniq() |> Enum.concat() |> Enum.frequencies()
-
-    reports
-    |> Enum.group_by(fn {by, %{nodes: [other]}} = report ->
-      cond do
-        links[by] > links[other] -> [by]
-        links[other] > 1 or by == other -> [other]
-        true -> link(report)
-      end
-    end)
-    |> Enum.sort()
-    |> Enum.map(fn {place, reports} -> combine(place, reports) end)
+  defp suspects({reporter, %{nodes: [other]}} = report, links_per_node) do
+    cond do
+      links_per_node[reporter] > links_per_node[other] -> [reporter]
+      links_per_node[other] > 1 or reporter == other -> [other]
+      true -> link(report)
+    end
   end
 
-  defp combine(place, reports) do
-    {by, findings} = Enum.unzip(reports)
+  # One of the findings stands for all, preferably one that names the suspect.
+  defp combine(reports, suspects) do
+    {reporters, findings} = Enum.unzip(reports)
     nodes = findings |> Enum.flat_map(& &1.nodes) |> Enum.uniq()
-    finding = Enum.find(findings, hd(findings), &(&1.nodes == place))
-    faulty = if match?([_node], place), do: place, else: []
-    more = Words.count(length(nodes) - 1, "more node")
+    example = Enum.find(findings, hd(findings), &(&1.nodes == suspects))
+    faulty = if length(suspects) == 1, do: suspects, else: []
 
-    likewise =
-      if faulty == [] or finding.nodes == faulty, do: "", else: ", and the same with #{more}"
-
-    Map.merge(finding, %{
+    Map.merge(example, %{
       nodes: nodes,
-      seen: finding.seen <> likewise,
-      seen_by: by,
+      seen: seen(example, faulty, nodes),
+      seen_by: reporters,
       faulty: faulty
     })
+  end
+
+  defp seen(example, faulty, _nodes) when faulty in [[], example.nodes], do: example.seen
+
+  defp seen(example, _faulty_reporter, nodes) do
+    "#{example.seen}, and the same with #{Words.count(length(nodes) - 1, "more node")}"
   end
 end

@@ -27,36 +27,57 @@ defmodule NativeGossip.ClusterMap.Survey do
 
   @spec take(topology :: atom, timeout_ms :: pos_integer) :: t
   def take(topology, timeout) do
-    # Raises if it isn't running, but accepts one that runs twice.
-    _ = Enum.any?(Directory.all(), &(&1.topology == topology)) || Directory.find!(topology)
+    ensure_running!(topology)
     {asked, unasked} = Enum.split([node() | Enum.sort(Node.list(:connected))], @max_nodes)
-
-    # A task each, because sending to a node with a full buffer blocks.
-    options = [max_concurrency: @max_nodes, timeout: timeout, on_timeout: :kill_task]
-    results = Task.async_stream(asked, &ask(&1, topology), options)
 
     %{
       topology: Words.topology(topology),
       node: Atom.to_string(node()),
       timeout_ms: timeout,
       unasked: Enum.map(unasked, &Atom.to_string/1),
-      replies: asked |> Enum.zip_with(results, &reply/2) |> without_tools()
+      replies: asked |> ask_all(topology, timeout) |> without_tools()
     }
   end
 
-  defp ask(node, topology) do
-    [outcome: :answered, answer: :erpc.call(node, Answer, :give, [topology])]
-  catch
-    :error, {:exception, :undef, [{Answer, :give, _, _} | _]} -> [outcome: :stock_or_none]
-    :error, {:erpc, :noconnection} -> [outcome: :no_answer, reason: "the connection was lost"]
-    :error, {:exception, %{message: message}, _stack} -> [outcome: :failed, reason: message]
-    _kind, reason -> [outcome: :failed, reason: inspect(reason)]
+  # Unlike `Directory.find!/1`, this accepts a topology that runs twice.
+  defp ensure_running!(topology) do
+    if not Enum.any?(Directory.all(), &(&1.topology == topology)), do: Directory.find!(topology)
+    :ok
   end
 
-  defp reply(node, {:exit, :timeout}), do: reply(node, {:ok, outcome: :no_answer})
+  # A task each, because sending to a node with a full buffer blocks.
+  defp ask_all(nodes, topology, timeout) do
+    nodes
+    |> Task.async_stream(&ask(&1, topology),
+      max_concurrency: @max_nodes,
+      timeout: timeout,
+      on_timeout: :kill_task
+    )
+    |> Enum.zip_with(nodes, fn
+      {:ok, reply}, _node -> reply
+      {:exit, :timeout}, node -> failure(node, :no_answer, nil)
+    end)
+  end
 
-  defp reply(node, {:ok, fields}),
-    do: Enum.into(fields, %{name: "#{node}", answer: nil, reason: nil})
+  defp ask(node, topology) do
+    answer = :erpc.call(node, Answer, :give, [topology])
+    %{name: Atom.to_string(node), outcome: :answered, answer: answer, reason: nil}
+  catch
+    :error, {:exception, :undef, [{Answer, :give, _, _} | _]} ->
+      failure(node, :stock_or_none, nil)
+
+    :error, {:erpc, :noconnection} ->
+      failure(node, :no_answer, "the connection was lost")
+
+    :error, {:exception, %{message: message}, _stack} ->
+      failure(node, :failed, message)
+
+    _kind, reason ->
+      failure(node, :failed, inspect(reason))
+  end
+
+  defp failure(node, outcome, reason),
+    do: %{name: Atom.to_string(node), outcome: outcome, answer: nil, reason: reason}
 
   # A hidden node is a console or a tool, unless it runs the topology or is heard.
   defp without_tools(replies) do

@@ -5,48 +5,71 @@ defmodule NativeGossip.ClusterMap.Text do
   import NativeGossip.Output.Words
 
   alias NativeGossip.ClusterMap
-  alias NativeGossip.ClusterMap.{Findings, Outline}
+  alias NativeGossip.ClusterMap.{Outline, Pairs}
 
   @titles ["node", "connected to", "hears", "on", "worst loss", ""]
+  @longest_name 40
 
   @spec text(ClusterMap.t()) :: String.t()
   def text(map) do
+    sections = Enum.map(Outline.sections(map), &section/1)
+    Enum.join([Outline.summary(map), table(map) | sections], "\n\n")
+  end
+
+  defp table(map) do
     nodes = Outline.nodes(map)
-    matrix = Findings.matrix(map, nodes, Enum.reject(map.nodes, &(&1.status == :gone)))
-    table = columns([@titles | Enum.zip_with(nodes, matrix, &row(map, &1, &2))])
-
-    findings =
-      for {heading, items} <- Outline.sections(map),
-          do: Enum.join([heading | Enum.map(items, &line/1)], "\n- ")
-
-    Enum.join([Outline.summary(map), Enum.join(table, "\n") | findings], "\n\n")
+    present = Enum.reject(map.nodes, &(&1.status == :gone))
+    rows = Enum.zip_with(nodes, Pairs.matrix(map, nodes, present), &row(map, &1, &2))
+    Enum.join(columns([@titles | rows]), "\n")
   end
 
   defp row(map, node, pairs) do
-    pairs = Enum.reject(pairs, &(&1.hearing == :self))
-    links = for %{hearing: :heard, link: link} <- pairs, do: link
-    interfaces = for %{interface: name} <- links, name, uniq: true, do: name
-    losses = for %{loss: loss} <- links, loss, do: loss
+    others = Enum.reject(pairs, &(&1.hearing == :self))
+    links = for %{hearing: :heard, link: link} <- others, do: link
+    {_condition, remark} = Outline.condition(map, node)
 
     [
-      String.slice(printable(node.name), 0, 40),
-      which(pairs, & &1.connected),
-      if(node.hears, do: which(pairs, &(&1.hearing == :heard)), else: "unknown"),
-      if(interfaces == [], do: "", else: list(interfaces)),
-      if(losses == [], do: "", else: "#{round(Enum.max(losses))} %"),
-      elem(Outline.condition(map, node), 1)
+      name(node.name),
+      share(others, &(&1.connected == true)),
+      heard(node, others),
+      interfaces(links),
+      worst_loss(links),
+      remark
     ]
   end
 
-  defp which(pairs, included?) do
+  defp name(name), do: String.slice(printable(name), 0, @longest_name)
+
+  defp heard(%{hears: nil}, _pairs), do: "unknown"
+  defp heard(_node, pairs), do: share(pairs, &(&1.hearing == :heard))
+
+  defp share(pairs, included?) do
     case Enum.split_with(pairs, included?) do
       {[], _all} -> "none"
       {_all, []} -> "all"
-      {_others, [one]} -> "all but #{String.slice(printable(one.to), 0, 40)}"
+      {_others, [one]} -> "all but #{name(one.to)}"
       {some, _others} -> "#{length(some)} of #{length(pairs)}"
     end
   end
 
-  defp line(%{} = finding), do: Outline.seen_by(finding) <> finding.sentence
-  defp line(text), do: text
+  defp interfaces(links) do
+    case known_values(links, :interface) do
+      [] -> ""
+      names -> list(Enum.uniq(names))
+    end
+  end
+
+  defp worst_loss(links) do
+    case known_values(links, :loss) do
+      [] -> ""
+      losses -> "#{round(Enum.max(losses))} %"
+    end
+  end
+
+  defp known_values(links, field), do: links |> Enum.map(& &1[field]) |> Enum.reject(&is_nil/1)
+
+  defp section({heading, items}), do: Enum.join([heading | Enum.map(items, &item/1)], "\n- ")
+
+  defp item(%{} = finding), do: Outline.seen_by(finding) <> finding.sentence
+  defp item(text), do: text
 end

@@ -13,26 +13,36 @@ defmodule NativeGossip.Diagnosis.Causes do
   """
   @type kind :: :attempt | :ending | :global | :unreachable | :unstable
 
+  @typedoc "The code of a finding if Erlang has proved it, and Erlang's own words. Either may be nil."
+  @type attempt :: {proven :: atom, said :: term}
+
+  # Attempts come at least every 35 s.
+  @default_age_ms 60_000
+
   @spec new() :: :ets.table()
   def new, do: :ets.new(__MODULE__, [:named_table, :public])
 
   @spec put(node | String.t(), kind, fact :: term) :: :ok
   def put(node, kind, fact) do
-    _ = :ets.info(__MODULE__, :size) < @max_facts or :ets.delete_all_objects(__MODULE__)
+    if :ets.info(__MODULE__, :size) >= @max_facts, do: :ets.delete_all_objects(__MODULE__)
     true = :ets.insert(__MODULE__, {{"#{node}", kind}, {fact, now()}})
     :ok
   rescue
     ArgumentError -> :ok
   end
 
-  @doc "Returns nil unless the fact is this young. Attempts come at least every 35 s."
+  @doc "Returns nil unless the fact is this young."
   @spec get(node | String.t(), kind, max_age_ms :: integer) :: term
-  def get(node, kind, max_age_ms \\ 60_000) do
+  def get(node, kind, max_age_ms \\ @default_age_ms) do
     {fact, at} = :ets.lookup_element(__MODULE__, {"#{node}", kind}, 2)
     if now() - at <= max_age_ms, do: fact
   rescue
     ArgumentError -> nil
   end
+
+  @spec last_attempt(node | String.t(), max_age_ms :: integer) :: attempt
+  def last_attempt(node, max_age_ms \\ @default_age_ms),
+    do: get(node, :attempt, max_age_ms) || {nil, nil}
 
   defp now, do: System.monotonic_time(:millisecond)
 end

@@ -3,36 +3,46 @@ defmodule NativeGossip.Diagnosis.Evidence do
   # What was seen of a connection. A reader who knows the cluster finds causes in it that no rule could.
 
   alias NativeGossip.Finding
+  alias NativeGossip.Diagnosis.Template
   alias NativeGossip.Options.Address
   alias NativeGossip.Output.Words
 
-  @doc "Adds those of a finding's facts that are known to its text."
+  @doc "Adds what is known about the attempt to a finding's text, in parentheses."
   @spec append(Finding.t()) :: Finding.t()
-  def append(%{facts: facts} = finding) do
-    detour? = facts[:heard_on] && facts[:routed_on] not in [nil, facts.heard_on]
-
-    parts = [
-      facts[:family] && "tried #{target(facts)} over {family} with -proto_dist {proto_dist}",
-      facts[:fixed_port?] && "the port is this node's -erl_epmd_port",
-      detour? && "the route takes {routed_on}, but heartbeats arrive on {heard_on}",
-      facts[:said] && finding.code not in [:tls_both, :connect_crashed] &&
-        "Erlang's reason: {said}"
-    ]
-
-    case Enum.filter(parts, & &1) do
+  def append(%Finding{facts: facts} = finding) do
+    case tried(facts) ++ fixed_port(facts) ++ detour(facts) ++ erlangs_reason(finding) do
       [] ->
         finding
 
       parts ->
-        %{finding | seen: "#{finding.seen} (#{Finding.fill(Enum.join(parts, "; "), facts)})"}
+        %{finding | seen: "#{finding.seen} (#{Template.fill(Enum.join(parts, "; "), facts)})"}
     end
   end
 
-  defp target(%{tried: [_, _ | _] = tried}),
-    do:
-      Enum.map_join(tried, ", ", fn {endpoint, cause} ->
-        "#{Words.address(endpoint)} [#{cause}]"
-      end)
+  defp tried(%{family: family} = facts) when family != nil do
+    ["tried #{target(facts)} over {family} with -proto_dist {proto_dist}"]
+  end
+
+  defp tried(_facts), do: []
+
+  defp fixed_port(%{fixed_port?: true}), do: ["the port is this node's -erl_epmd_port"]
+  defp fixed_port(_facts), do: []
+
+  defp detour(%{heard_on: heard_on, routed_on: routed_on})
+       when heard_on != nil and routed_on != nil and heard_on != routed_on do
+    ["the route takes {routed_on}, but heartbeats arrive on {heard_on}"]
+  end
+
+  defp detour(_facts), do: []
+
+  # The sentences of these two have the reason already.
+  defp erlangs_reason(%{code: code}) when code in [:tls_both, :connect_crashed], do: []
+  defp erlangs_reason(%{facts: %{said: said}}) when said != nil, do: ["Erlang's reason: {said}"]
+  defp erlangs_reason(_finding), do: []
+
+  defp target(%{tried: [_, _ | _] = tried}) do
+    Enum.map_join(tried, ", ", fn {endpoint, cause} -> "#{Words.address(endpoint)} [#{cause}]" end)
+  end
 
   defp target(%{port: port}) when port != nil, do: "{endpoint}"
   defp target(%{epmd_port: port}) when port != nil, do: "{epmd}"
@@ -47,7 +57,9 @@ defmodule NativeGossip.Diagnosis.Evidence do
          {:ok, socket} <- :gen_udp.open(0, [family, active: false]),
          :ok <- :gen_udp.connect(socket, address, 9),
          {:ok, {source, _port}} <- :inet.sockname(socket) do
-      Enum.find_value(Address.interfaces(family), &(&1.address == source && &1.name))
+      Enum.find_value(Address.interfaces(family), fn interface ->
+        if interface.address == source, do: interface.name
+      end)
     else
       _none -> nil
     end

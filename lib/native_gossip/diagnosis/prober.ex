@@ -14,60 +14,90 @@ defmodule NativeGossip.Diagnosis.Prober do
   # Nodes whose pauses between log lines are remembered.
   @max_nodes 1_000
 
+  # `log` has the state of `Throttle` for each node.
+  @enforce_keys [:entry]
+  defstruct @enforce_keys ++ [log: %{}]
+
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
-  @impl true
-  def init(%Entry{cluster: cluster} = entry) do
-    Entry.put_process(entry, :prober, self())
-    modules = for {module, _, _} <- [cluster.connect, cluster.list_nodes], do: module
-    erlang? = Enum.any?(modules, &(&1 in [:net_kernel, :erlang, Node]))
-    {:ok, %{entry: entry, erlang?: erlang?, log: %{}}}
+  @doc "Probes a peer that has this problem, or none."
+  @spec probe(Peer.t(), problem :: :unreachable | :unstable | nil, [Probe.option()]) ::
+          Probe.Result.t()
+  def probe(peer, problem, options \\ []) do
+    known = [connect: attempts(problem), heard_from: peer.address, heard_on: peer.interface]
+    Probe.run(String.to_atom(peer.name), known ++ options)
   end
 
-  # A probe only explains connections that Erlang makes, which a custom `connect` may or may not ask for.
+  defp attempts(:unreachable), do: :failed
+  defp attempts(:unstable), do: :disconnected
+  defp attempts(nil), do: :untried
+
   @impl true
-  def handle_cast({:probe_due, %{node: name}}, state) do
+  def init(entry) do
+    Entry.put_process(entry, :prober, self())
+    {:ok, %__MODULE__{entry: entry}}
+  end
+
+  @impl true
+  def handle_cast({:probe_due, %{node: name}}, %{entry: entry} = state) do
     prober = self()
-    erlang? = state.erlang? or Causes.get(name, :attempt) != nil
-    _ = if erlang?, do: spawn_link(fn -> examine(state.entry, name, prober) end)
+    _ = if dialled_by_erlang?(entry, name), do: spawn_link(fn -> examine(entry, name, prober) end)
     {:noreply, state}
   end
 
-  def handle_cast({:found, %{node: node} = result, new_problem?}, %{log: log} = state) do
-    history = if new_problem? && log[node], do: %{log[node] | state: nil}, else: log[node]
+  def handle_cast({:found, %{node: node} = result, new_problem?}, state) do
+    history = if new_problem?, do: Throttle.forget_state(state.log[node]), else: state.log[node]
     {log?, history} = Throttle.check(history, result.cause)
     if log?, do: Reporter.report(state.entry, {:connect_failed, %{node: node, probe: result}})
-    log = if map_size(log) < @max_nodes, do: log, else: %{}
+
+    log = if map_size(state.log) < @max_nodes, do: state.log, else: %{}
     {:noreply, %{state | log: Map.put(log, node, history)}}
   end
 
-  @doc "Probes a peer that has this problem, or none."
-  @spec probe(Peer.t(), problem :: atom, [Probe.option()]) :: Probe.Result.t()
-  def probe(peer, problem, options \\ []) do
-    connect = Map.get(%{unreachable: :failed, unstable: :disconnected}, problem, :untried)
-    heard = [heard_from: peer.address, heard_on: peer.interface]
-    Probe.run(String.to_atom(peer.name), [connect: connect] ++ heard ++ options)
+  # A probe only explains connections that Erlang makes, which a custom `connect` may or may not ask for.
+  defp dialled_by_erlang?(%Entry{cluster: cluster}, name) do
+    modules =
+      for {module, _function, _arguments} <- [cluster.connect, cluster.list_nodes], do: module
+
+    Enum.any?(modules, &(&1 in [:net_kernel, :erlang, Node])) or Causes.get(name, :attempt) != nil
   end
 
-  # The peer may connect or restart during the probe. A node without a name has an event of its own.
+  # The peer may connect or restart during the probe, so its problem is looked up before and after.
   defp examine(entry, name, prober) do
-    with {:ok, %{failing: %{^name => %{problem: problem, peer: peer}}}} <- Snapshot.take(entry),
-         result when result.cause not in [:connected, :not_alive] <- look(peer, problem),
-         {:ok, %{failing: %{^name => %{problem: ^problem} = still} = failing}} <-
-           Snapshot.take(entry),
-         true <- still.lasted_ms >= result.facts.took_ms do
-      Causes.put(name, problem, result)
+    with %{^name => before} <- failing(entry),
+         result = probe_patiently(before.peer, before.problem),
+         %{^name => later} = failing <- failing(entry),
+         true <- explains?(result, before, later) do
+      Causes.put(name, later.problem, result)
 
-      if not Rules.effect?(result, failing),
-        do: GenServer.cast(prober, {:found, result, still.probe == nil})
+      if not Rules.side_effect?(result, failing) do
+        GenServer.cast(prober, {:found, result, later.probe == nil})
+      end
     end
   end
 
-  defp look(peer, problem) do
-    with %{cause: :unknown} <- probe(peer, problem) do
-      Process.sleep(@second_look_ms)
-      probe(peer, problem)
+  defp failing(entry) do
+    case Snapshot.take(entry) do
+      {:ok, snapshot} -> snapshot.failing
+      {:error, _stopped_or_busy} -> %{}
+    end
+  end
+
+  # A node without a name has an event of its own.
+  defp explains?(result, before, later) do
+    same_problem? = later.problem == before.problem and later.lasted_ms >= result.facts.took_ms
+    same_problem? and result.cause not in [:connected, :not_alive]
+  end
+
+  defp probe_patiently(peer, problem) do
+    case probe(peer, problem) do
+      %{cause: :unknown} ->
+        Process.sleep(@second_look_ms)
+        probe(peer, problem)
+
+      result ->
+        result
     end
   end
 end

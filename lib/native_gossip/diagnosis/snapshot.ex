@@ -6,20 +6,25 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   alias NativeGossip.Diagnosis.{Causes, Rules}
   alias NativeGossip.Topology.{Entry, Event, Loop, NodeWatch}
 
-  @typedoc "`failing` has the problems of connections by name, each with its `probe`. `peers` is empty unless asked for."
+  @typedoc "`peers` is empty unless asked for."
   @type t :: %{
           status: Status.t(),
           peers: [Peer.t()],
-          failing: %{String.t() => map},
+          failing: Rules.failing(),
           unconnected: non_neg_integer
         }
+
+  @typedoc "What the Rust loop says: its status, its peers, and the names of those that are connected as hidden nodes."
+  @type reading :: %{status: map, peers: [map], hidden: [String.t()]}
 
   @spec take(Entry.t(), :status | :peers) :: {:ok, t} | {:error, Exception.t()}
   def take(entry, wanted \\ :status) do
     warnings = NodeWatch.warnings(entry) ++ entry.warnings ++ Entry.seed_warnings(entry)
 
-    with {:ok, facts} <- Loop.ask(entry, &read(&1, wanted)),
-         do: {:ok, new(facts, entry.topology, entry.options, warnings)}
+    case Loop.ask(entry, &read(&1, wanted)) do
+      {:ok, reading} -> {:ok, new(reading, entry.topology, entry.options.seeds, warnings)}
+      {:error, exception} -> {:error, exception}
+    end
   end
 
   @spec take!(Entry.t(), :status | :peers) :: t
@@ -31,42 +36,62 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   end
 
   @doc "Runs in the process that serves the loop, so packets wait meanwhile."
-  @spec read(Native.t(), :status | :peers) :: {map, [map], hidden :: [String.t()]}
+  @spec read(Native.t(), :status | :peers) :: reading
   def read(native, wanted) do
-    # Hidden nodes that weren't heard are consoles and tools.
-    hidden = for node <- Node.list(:hidden), Native.place(native, "#{node}"), do: "#{node}"
-    {Native.status(native), if(wanted == :peers, do: Native.peers(native), else: []), hidden}
+    hidden = Enum.map(Node.list(:hidden), &Atom.to_string/1)
+
+    %{
+      status: Native.status(native),
+      peers: if(wanted == :peers, do: Native.peers(native), else: []),
+      # Hidden nodes that weren't heard are consoles and tools.
+      hidden: Enum.filter(hidden, &(Native.place(native, &1) != nil))
+    }
   end
 
-  @spec new({map, [map], [String.t()]}, topology :: term, options :: map, [Event.t()]) :: t
-  def new({fields, peers, hidden}, topology, options, warnings) do
-    maps = for key <- [:counters, :last_refused, :peers], do: {key, Map.new(fields[key])}
-    status = struct(Status, Enum.into([topology: topology] ++ maps, fields))
+  @spec new(reading, topology :: term, seeds :: list, [Event.t()]) :: t
+  def new(%{status: fields} = reading, topology, seeds, warnings) do
+    status = status(fields, topology)
 
-    {failing, others} =
+    {of_connections, of_heartbeats} =
       Enum.split_with(fields.problems, &(&1.problem in [:unreachable, :unstable]))
 
-    failing = Map.new(failing, &{&1.peer.name, with_probe(&1)})
+    failing = Map.new(of_connections, &{&1.peer.name, with_probe(&1)})
 
     facts = %{
       failing: failing,
-      problems: others,
-      hidden: hidden,
-      seeds?: options.seeds != [],
-      alone?: fields.heard == 0,
-      twin: fields.twin
+      problems: of_heartbeats,
+      hidden: reading.hidden,
+      twin: fields.twin,
+      seeds?: seeds != [],
+      alone?: fields.heard == 0
     }
 
     %{
       status: %{status | findings: Rules.of_topology(status, facts, warnings)},
-      peers: Enum.map(peers, &Peer.new(&1, failing[&1.name][:probe], &1.name in hidden)),
+      peers:
+        Enum.map(
+          reading.peers,
+          &Peer.new(&1, failing[&1.name][:probe], &1.name in reading.hidden)
+        ),
       failing: failing,
       unconnected: fields.unconnected
     }
   end
 
-  defp with_probe(%{peer: peer} = failure) do
-    probe = Causes.get(peer.name, failure.problem, failure.lasted_ms)
-    Map.merge(failure, %{probe: probe, peer: Peer.new(peer, probe, false)})
+  # The NIF returns these three as keyword lists.
+  defp status(fields, topology) do
+    %{
+      struct(Status, fields)
+      | topology: topology,
+        counters: Map.new(fields.counters),
+        last_refused: Map.new(fields.last_refused),
+        peers: Map.new(fields.peers)
+    }
+  end
+
+  # A probe that is older than the problem was about another one.
+  defp with_probe(%{peer: peer} = problem) do
+    probe = Causes.get(peer.name, problem.problem, problem.lasted_ms)
+    Map.merge(problem, %{probe: probe, peer: Peer.new(peer, probe, false)})
   end
 end

@@ -273,8 +273,17 @@ defmodule NativeGossip.Diagnosis.Table do
   @spec codes(group | :all) :: [atom]
   def codes(group), do: Enum.map(rows(group), &elem(&1, 0))
 
-  @spec row(code :: atom) :: row
-  def row(code), do: List.keyfind!(rows(:all), code, 0)
+  @spec level(code :: atom) :: :info | :warning
+  def level(code), do: elem(row(code), 1)
+
+  @spec seen(code :: atom) :: String.t()
+  def seen(code), do: elem(row(code), 2)
+
+  @doc "What to do in general. `Advice` knows better for some facts."
+  @spec fix(code :: atom) :: String.t()
+  def fix(code), do: elem(row(code), 3)
+
+  defp row(code), do: List.keyfind!(rows(:all), code, 0)
 
   @spec markdown(group | :all) :: String.t()
   def markdown(group) do
@@ -284,114 +293,4 @@ defmodule NativeGossip.Diagnosis.Table do
 
     "| code | level | what was seen | what to do |\n|---|---|---|---|\n#{lines}"
   end
-
-  @doc "More specific advice than the row's, for some facts."
-  @spec advice(code :: atom, facts :: map) :: String.t() | nil
-  def advice(:unknown_option, %{suggestion: option}) when option != nil,
-    do: "Did you mean #{inspect(option)}?"
-
-  def advice(code, %{host_family: :inet6}) when code in [:no_interface, :loopback_only] do
-    "This host only has IPv6 addresses. Set an IPv6 group, as in multicast_addr: \"ff02::4747\", " <>
-      "and start all nodes with -proto_dist inet6_tcp"
-  end
-
-  def advice(:no_interface, %{host_family: :inet}),
-    do: "This host only has IPv4 addresses. Turn IPv6 on, or leave out the option multicast_addr"
-
-  def advice(code, %{expected: true}) when code in [:send_by, :no_echo],
-    do: "Nothing to do if the seeds reach all nodes"
-
-  def advice(:seed_unresolved, %{reason: :other_family}),
-    do:
-      "Seeds must be of the same family as multicast_addr. For IPv6, set a group such as \"ff02::4747\""
-
-  def advice(:seed_unresolved, %{expected: true}),
-    do: "A service may not list any node yet, so the name is tried again every second"
-
-  def advice(:family, %{family: :inet6}),
-    do:
-      "Give its host an IPv6 address that isn't link-local, or start all nodes without -proto_dist inet6_tcp"
-
-  def advice(:family, %{link_local_only?: true}),
-    do:
-      "Give its host an address that isn't link-local. For IPv6, start all nodes with -proto_dist inet6_tcp"
-
-  def advice(:host_unreachable, %{heard?: true, on_link?: true, reason: :ehostunreach}) do
-    "Check its firewall, and whether it answers ARP (`ip neigh`). If the network drops broadcasts on the way to it, " <>
-      "list all hosts in the option seeds"
-  end
-
-  def advice(:host_unreachable, %{heard?: true}),
-    do: "Check the route, the firewalls and this node's inet_dist_connect_options"
-
-  def advice(:epmd_filtered, %{heard?: true}),
-    do: "Check that the firewalls let TCP to this port through"
-
-  def advice(:port_filtered, %{heard?: true}),
-    do:
-      "Check that the firewalls let it through (inet_dist_listen_min and inet_dist_listen_max fix the port)"
-
-  def advice(:unstable, %{said: :net_tick_timeout}) do
-    "Give all nodes the same net_ticktime. If they have it, the path may drop large packets, since heartbeats pass: " <>
-      "compare the MTUs along it"
-  end
-
-  def advice(:gone, %{lost_ms: ms}) when ms != nil,
-    do: "Check whether it crashed, was killed, or lost its network"
-
-  def advice(:twin, %{waiting: true}),
-    do:
-      "It is older, so this node waits until it is gone. Unless a deploy replaces it, rename one of them"
-
-  def advice(code, %{resolver: :erl_epmd}) when code in [:name_unresolved, :name_loopback],
-    do:
-      "For the option resolve, this VM needs the flag -epmd_module Elixir.NativeGossip.Epmd, in a release in rel/vm.args.eex"
-
-  def advice(:name_unresolved, %{resolver: NativeGossip.Epmd}) do
-    "Add the host to the DNS or to /etc/hosts. The option resolve only helps if the node's own heartbeats " <>
-      "arrive here, signed by this version. Behind NAT, their source has to be one of the seeds"
-  end
-
-  def advice(:name_unresolved, %{resolver: module}) when module != nil,
-    do:
-      "For the option resolve, #{inspect(module)} has to delegate address_please/3 to NativeGossip.Epmd"
-
-  def advice(code, %{fixed_port?: true}) when code in [:other_node, :port_refused],
-    do:
-      "Give all nodes the same -erl_epmd_port and each its own address, then check the firewalls"
-
-  def advice(:port_refused, %{ipv6?: true}) do
-    "Check that all nodes have the same -proto_dist, which is inet6_tcp for IPv6. " <>
-      "Then check the firewalls, and that the node listens on this address (inet_dist_use_interface)"
-  end
-
-  def advice(_code, _facts), do: nil
-
-  @doc "More specific advice than the row's, for an OS and its error number."
-  @spec hint(code :: atom, os :: atom, errno :: term) :: String.t() | nil
-  def hint(_code, _os, 24), do: "Raise the limit of open files (ulimit -n)"
-
-  def hint(:socket, os, errno) when {os, errno} in [linux: 98, darwin: 48, freebsd: 48],
-    do: "Stop the program that holds the port, or choose another port on all nodes"
-
-  def hint(:socket, os, errno)
-      when {os, errno} in [linux: 99, darwin: 49, freebsd: 49, nt: 10_049],
-      do: "Set if_addr to an address of this host, or remove it"
-
-  def hint(:socket, :nt, errno) when errno in [10_013, 10_048] do
-    "Check whether another program holds the port: on Windows, Cluster.Strategy.Gossip doesn't share it. " <>
-      "Then look for it in `netsh interface ipv4 show excludedportrange protocol=udp`"
-  end
-
-  def hint(_code, :darwin, errno) when errno in [65, :ehostunreach] do
-    "Check that your terminal or editor is allowed in System Settings > Privacy & Security > Local Network, " <>
-      "then the routes. Nodes on one Mac can use multicast_if: \"127.0.0.1\" instead"
-  end
-
-  def hint(code, :nt, _errno) when code in [:alone, :no_echo, :fell_silent] do
-    "#{elem(row(code), 3)}. To open the default port in the Windows firewall, run `New-NetFirewallRule " <>
-      "-DisplayName native_gossip -Direction Inbound -Protocol UDP -LocalPort 45892 -Action Allow`"
-  end
-
-  def hint(_code, _os, _errno), do: nil
 end

@@ -7,6 +7,7 @@ defmodule NativeGossip.Doctor.Exchange do
   # firewall that lets the question out lets it in.
 
   alias NativeGossip.{Options, Status}
+  alias NativeGossip.Doctor.TestSocket
   alias NativeGossip.Options.Address
 
   # The external format of %{"native_gossip_doctor" => <<kind, tag::128>>}, up to the kind.
@@ -23,6 +24,7 @@ defmodule NativeGossip.Doctor.Exchange do
   # Enough rounds to measure losses.
   @rounds 20
   @round_ms 100
+  @last_answer_ms 500
 
   # Tags and doctors that the answering side remembers.
   @remembered 64
@@ -41,141 +43,116 @@ defmodule NativeGossip.Doctor.Exchange do
   def send_to_self(options, interface) do
     # Whether Windows returns such a packet is unknown, so silence would prove nothing there.
     with {:unix, _os} <- :os.type(),
-         {:ok, socket} <- open(%{options | multicast_ttl: 0}) do
-      sent = send_to_group(socket, packet(@echo, <<0::128>>), options, interface)
+         {:ok, socket} <- TestSocket.open(%{options | multicast_ttl: 0}) do
+      sent = TestSocket.send_to_group(socket, encode(@echo, <<0::128>>), options, interface)
       _ = :socket.close(socket)
-      with {:error, reason} <- sent, do: {:unsent, reason}
+
+      case sent do
+        :ok -> :ok
+        {:error, reason} -> {:unsent, reason}
+      end
     else
       _unavailable -> :untested
     end
   end
 
-  @doc "Asks the doctor at a host. The socket closes with the calling process."
+  ## The doctor that asks
+
+  @doc "Asks the doctor at a host."
   @spec ask(Options.t(), [Status.membership()], host :: String.t()) :: result
   def ask(options, interfaces, host) do
     result = %{host: host, address: nil, sent: :ok, arrived: [], received: 0, missing: 0}
-    family = Address.family(options.multicast_addr)
 
-    with {:ok, address} <- :inet.getaddr(String.to_charlist(host), family),
-         {:ok, socket} <- open(options) do
-      run = :crypto.strong_rand_bytes(15)
+    with {:ok, address} <-
+           :inet.getaddr(String.to_charlist(host), Address.family(options.multicast_addr)),
+         {:ok, socket} <- TestSocket.open(options) do
+      # A tag is this id, and the number of the round.
+      test_id = :crypto.strong_rand_bytes(15)
 
       sent =
-        for round <- 1..@rounds, tag = <<run::binary, round>> do
-          Enum.each(interfaces, &send_to_group(socket, packet(@by_group, tag), options, &1))
-          Process.sleep(@round_ms)
-          :socket.sendto(socket, packet(@by_unicast, tag), sockaddr(address, options.port))
-        end
+        Enum.map(
+          1..@rounds,
+          &send_round(socket, <<test_id::binary, &1>>, address, options, interfaces)
+        )
 
-      answers =
-        for {kind, <<^run::binary-size(15), round>>, from} <- packets(socket, now() + 500),
-            do: {kind, round, from.addr}
-
-      evaluate(%{result | address: address, sent: List.last(sent)}, answers)
+      evaluate(
+        %{result | address: address, sent: List.last(sent)},
+        collect_answers(socket, test_id)
+      )
     else
-      error -> %{result | sent: error}
+      {:error, reason} -> %{result | sent: {:error, reason}}
     end
   end
 
-  # Every doctor in the group answers the multicast question, so that answer only counts from the right host.
-  defp evaluate(%{address: address} = result, answers) do
-    multicast? =
-      Enum.any?(
-        answers,
-        &(match?({@got_both, _, _}, &1) or match?({@got_group, _, ^address}, &1))
-      )
-
-    rounds =
-      for {kind, round, _} <- answers, kind in [@got_unicast, @got_both], uniq: true, do: round
-
-    arrived = for {way, true} <- [unicast: rounds != [], multicast: multicast?], do: way
-
-    # Questions before the other doctor started, or after it stopped, weren't lost.
-    asked = if rounds == [], do: 0, else: Enum.max(rounds) - Enum.min(rounds) + 1
-    %{result | arrived: arrived, received: length(rounds), missing: asked - length(rounds)}
+  defp send_round(socket, tag, address, options, interfaces) do
+    Enum.each(interfaces, &TestSocket.send_to_group(socket, encode(@by_group, tag), options, &1))
+    Process.sleep(@round_ms)
+    TestSocket.send_to(socket, encode(@by_unicast, tag), {address, options.port})
   end
+
+  defp collect_answers(socket, test_id) do
+    deadline = System.monotonic_time(:millisecond) + @last_answer_ms
+
+    for {<<@prefix, kind, ^test_id::binary-size(15), round>>, source} <-
+          TestSocket.stream(socket, deadline) do
+      %{kind: kind, round: round, address: source.addr}
+    end
+  end
+
+  defp evaluate(result, answers) do
+    rounds =
+      for %{kind: kind, round: round} <- answers,
+          kind in [@got_unicast, @got_both],
+          uniq: true,
+          do: round
+
+    unicast = if rounds == [], do: [], else: [:unicast]
+
+    multicast =
+      if Enum.any?(answers, &got_multicast?(&1, result.address)), do: [:multicast], else: []
+
+    %{result | arrived: unicast ++ multicast, received: length(rounds), missing: gaps(rounds)}
+  end
+
+  # Every doctor in the group answers the multicast question, so that answer only counts from the right host.
+  defp got_multicast?(%{kind: @got_group} = answer, address), do: answer.address == address
+  defp got_multicast?(answer, _address), do: answer.kind == @got_both
+
+  # Questions before the other doctor started, or after it stopped, weren't lost.
+  defp gaps([]), do: 0
+  defp gaps(rounds), do: Enum.max(rounds) - Enum.min(rounds) + 1 - length(rounds)
+
+  ## The doctor that answers
 
   @doc "Answers questions until a monotonic time. Returns the addresses that asked."
   @spec answer(Options.t(), [Status.membership()], deadline_ms :: integer) ::
           [:inet.ip_address()] | {:error, term}
   def answer(options, interfaces, deadline) do
-    with {:ok, socket} <- open(options),
-         :ok <- :socket.setopt(socket, {:socket, :reuseaddr}, true),
-         :ok <- reuse_port(socket, :os.type()),
-         :ok <- :socket.bind(socket, sockaddr(options.if_addr, options.port)) do
-      Enum.each(interfaces, &join(socket, options.multicast_addr, &1))
-      {_tags, doctors} = Enum.reduce(packets(socket, deadline), {[], []}, &reply(socket, &1, &2))
-      Enum.sort(doctors)
+    case TestSocket.listen(options, interfaces) do
+      {:ok, socket} ->
+        packets = TestSocket.stream(socket, deadline)
+        seen = Enum.reduce(packets, %{group_tags: [], doctors: []}, &reply(socket, &1, &2))
+        Enum.sort(seen.doctors)
+
+      {:error, reason} ->
+        {:error, reason}
     end
   end
 
-  # The same choice as `share_port` in socket.rs: macOS and the BSDs only share a port if all its sockets set this.
-  defp reuse_port(socket, {:unix, os}) when os not in [:linux, :sunos],
-    do: :socket.setopt(socket, {:socket, :reuseport}, true)
-
-  defp reuse_port(_socket, _os), do: :ok
-
-  defp reply(socket, {@by_group, tag, from}, {tags, doctors}) do
-    _ = :socket.sendto(socket, packet(@got_group, tag), from)
-    {remember(tags, tag), remember(doctors, from.addr)}
+  defp reply(socket, {<<@prefix, @by_group, tag::binary-size(16)>>, source}, seen) do
+    _ = TestSocket.reply(socket, encode(@got_group, tag), source)
+    %{group_tags: remember(seen.group_tags, tag), doctors: remember(seen.doctors, source.addr)}
   end
 
-  defp reply(socket, {@by_unicast, tag, from}, {tags, doctors}) do
-    kind = if tag in tags, do: @got_both, else: @got_unicast
-    _ = :socket.sendto(socket, packet(kind, tag), from)
-    {tags, remember(doctors, from.addr)}
+  defp reply(socket, {<<@prefix, @by_unicast, tag::binary-size(16)>>, source}, seen) do
+    kind = if tag in seen.group_tags, do: @got_both, else: @got_unicast
+    _ = TestSocket.reply(socket, encode(kind, tag), source)
+    %{seen | doctors: remember(seen.doctors, source.addr)}
   end
 
-  defp reply(_socket, _other, state), do: state
+  defp reply(_socket, _other_packet, seen), do: seen
 
   defp remember(list, item), do: [item | list] |> Enum.uniq() |> Enum.take(@remembered)
 
-  defp packet(kind, tag), do: <<@prefix, kind, tag::binary>>
-
-  defp packets(socket, deadline) do
-    Stream.repeatedly(fn -> deadline - now() end)
-    |> Stream.take_while(&(&1 > 0))
-    |> Stream.flat_map(fn timeout ->
-      case :socket.recvfrom(socket, 2_048, [], timeout) do
-        {:ok, {from, <<@prefix, kind, tag::binary-size(16)>>}} -> [{kind, tag, from}]
-        _other -> []
-      end
-    end)
-  end
-
-  defp open(options) do
-    family = Address.family(options.multicast_addr)
-    ttl = if family == :inet, do: {:ip, :multicast_ttl}, else: {:ipv6, :multicast_hops}
-
-    with {:ok, socket} <- :socket.open(family, :dgram, :udp),
-         :ok <- :socket.setopt(socket, {:socket, :broadcast}, options.broadcast_only),
-         :ok <- :socket.setopt(socket, ttl, options.multicast_ttl),
-         do: {:ok, socket}
-  rescue
-    # On Windows, :socket only exists since OTP 26.
-    _error -> {:error, :enotsup}
-  end
-
-  defp send_to_group(socket, packet, options, interface)
-       when options.broadcast_only or interface == :any,
-       do: :socket.sendto(socket, packet, sockaddr(options.multicast_addr, options.port))
-
-  defp send_to_group(socket, packet, options, interface) do
-    {level, id} = selector(interface)
-
-    with :ok <- :socket.setopt(socket, {level, :multicast_if}, id),
-         do: send_to_group(socket, packet, options, :any)
-  end
-
-  defp join(socket, group, interface) do
-    {level, id} = selector(interface)
-    :socket.setopt(socket, {level, :add_membership}, %{multiaddr: group, interface: id})
-  end
-
-  defp selector(%{address: {_, _, _, _} = address}), do: {:ip, address}
-  defp selector(%{index: index}), do: {:ipv6, index}
-
-  defp sockaddr(address, port), do: %{family: Address.family(address), addr: address, port: port}
-
-  defp now, do: System.monotonic_time(:millisecond)
+  defp encode(kind, tag), do: <<@prefix, kind, tag::binary>>
 end

@@ -1,5 +1,6 @@
 defmodule NativeGossip.Options.Address do
   @moduledoc false
+  # IP addresses, and those that this host has.
 
   @type family :: :inet | :inet6
 

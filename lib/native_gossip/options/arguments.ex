@@ -7,26 +7,41 @@ defmodule NativeGossip.Options.Arguments do
   @doc "Returns the options with their defaults. An option whose default isn't valid is required."
   @spec validate!(term, schema, caller :: String.t()) :: map
   def validate!(options, schema, caller) do
-    if not Keyword.keyword?(options),
-      do: raise(ArgumentError, "options of #{caller}: expected a keyword list")
-
-    with [unknown | _] <- Enum.uniq(Keyword.keys(options)) -- Keyword.keys(schema) do
-      known = Enum.map_join(Keyword.keys(schema), ", ", &inspect/1)
-      raise ArgumentError, "options of #{caller}: expected #{known}, got: #{inspect(unknown)}"
+    if not Keyword.keyword?(options) do
+      raise ArgumentError, "options of #{caller}: expected a keyword list"
     end
 
-    Map.new(schema, fn {name, {default, expected, valid?}} ->
-      value = Keyword.get(options, name, default)
-
-      if not valid?.(value) do
-        # A config may contain a secret.
-        given = if name in [:config, :child], do: "another term", else: inspect(value)
-        raise ArgumentError, "option :#{name} of #{caller}: expected #{expected}, got: #{given}"
-      end
-
-      {name, value}
-    end)
+    check_keys!(Keyword.keys(options), Keyword.keys(schema), caller)
+    Map.new(schema, fn {name, spec} -> {name, value!(options, name, spec, caller)} end)
   end
+
+  defp check_keys!(keys, known, caller) do
+    case Enum.reject(keys, &(&1 in known)) do
+      [] ->
+        :ok
+
+      [unknown | _more] ->
+        expected = Enum.map_join(known, ", ", &inspect/1)
+
+        raise ArgumentError,
+              "options of #{caller}: expected #{expected}, got: #{inspect(unknown)}"
+    end
+  end
+
+  defp value!(options, name, {default, expected, valid?}, caller) do
+    value = Keyword.get(options, name, default)
+
+    if valid?.(value) do
+      value
+    else
+      raise ArgumentError,
+            "option :#{name} of #{caller}: expected #{expected}, got: #{shown(name, value)}"
+    end
+  end
+
+  # These may contain a secret.
+  defp shown(name, _value) when name in [:config, :child], do: "another term"
+  defp shown(_name, value), do: inspect(value)
 
   @doc "Parses a command line. An unknown flag is reported before its value, which may be a secret."
   @spec parse!([String.t()], switches :: keyword) :: keyword

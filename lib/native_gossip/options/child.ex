@@ -1,63 +1,92 @@
 defmodule NativeGossip.Options.Child do
   @moduledoc false
-  # Turns the options of the child `NativeGossip` into a topology of libcluster, without its strategy.
+  # Turns the options of the child `NativeGossip` into a topology of libcluster, without its strategy. The options aren't
+  # validated yet, so they may still be text.
 
   alias NativeGossip.Options.{Address, Type}
 
   # Without a secret, these would reach other hosts or stop the start.
-  @need_secret ~w(multicast_if multicast_addr if_addr broadcast_only broadcast_fallback)a ++
-                 ~w(seeds authentication seal resolve)a
+  @need_secret [
+    :multicast_if,
+    :multicast_addr,
+    :if_addr,
+    :broadcast_only,
+    :broadcast_fallback,
+    :seeds,
+    :authentication,
+    :seal,
+    :resolve
+  ]
 
   @spec topology(keyword) :: {atom, keyword}
   def topology(options) do
-    if not Keyword.keyword?(options),
-      do: raise(ArgumentError, "options of NativeGossip: expected a keyword list")
+    if not Keyword.keyword?(options) do
+      raise ArgumentError, "options of NativeGossip: expected a keyword list"
+    end
 
     {topology, options} = Keyword.pop(options, :topology, :lan)
-    {of_libcluster, config} = Keyword.split(options, [:connect, :disconnect, :list_nodes])
-    config = Keyword.put_new(complete(config, config[:secret]), :warn_unnamed, false)
-    {topology, [config: config] ++ of_libcluster}
+    {of_libcluster, given} = Keyword.split(options, [:connect, :disconnect, :list_nodes])
+    config = if given[:secret] == nil, do: for_this_host(given), else: for_the_network(given)
+    {topology, [config: Keyword.put_new(config, :warn_unnamed, false)] ++ of_libcluster}
+  end
+
+  ## Without a secret
+
+  defp for_this_host(given) do
+    defaults = [secret: nil, multicast_if: "127.0.0.1"] ++ default_label() ++ warning_mark(given)
+    Keyword.merge(defaults, Keyword.drop(given, @need_secret))
   end
 
   # Only the label keeps two projects on one machine apart.
-  defp complete(config, nil) do
-    label =
-      for {:ok, application} <- [:application.get_application()], do: {:cluster, "#{application}"}
-
-    # The module's own key isn't an option. It tells the strategy to warn.
-    mark = if forgotten?(config), do: [{__MODULE__, :secret_forgotten}], else: []
-    defaults = [secret: nil, multicast_if: "127.0.0.1"] ++ label ++ mark
-    Keyword.merge(defaults, Keyword.drop(config, @need_secret))
+  defp default_label do
+    case :application.get_application() do
+      {:ok, application} -> [cluster: Atom.to_string(application)]
+      :undefined -> []
+    end
   end
 
-  defp complete(config, _secret) do
-    # An environment variable that isn't set gives nil.
-    config = List.delete(config, {:multicast_if, nil})
-    Keyword.merge([authentication: :required, resolve: true] ++ network(config), config)
+  # This key isn't an option. It makes the strategy warn.
+  defp warning_mark(given) do
+    if meant_for_the_network?(given) and not only_loopback?(given),
+      do: [{__MODULE__, :secret_forgotten}],
+      else: []
   end
 
-  # Whether a child without a secret was probably meant to reach other hosts.
-  defp forgotten?(config) do
+  defp meant_for_the_network?(given) do
     release? = System.get_env("RELEASE_NAME") != nil or :code.get_mode() == :embedded
-    seeds? = Type.clean({:list, :seed, 1}, config[:seeds]) not in [nil, []]
-    required? = Type.clean({:one_of, [:required]}, config[:authentication]) == :required
-    interfaces = List.wrap(Type.clean({:list, :interface, 1}, config[:multicast_if]))
-    meant? = interfaces != [] and Enum.all?(interfaces, &loopback?/1)
-    (release? or seeds? or required?) and not meant?
+    seeds? = Type.clean({:list, :seed, 1}, given[:seeds]) not in [nil, []]
+    release? or seeds? or set_to?(given[:authentication], :required)
   end
 
-  defp loopback?(interface),
-    do: interface in ["lo", "lo0"] or match?({:ok, {127, _, _, _}}, Address.parse(interface))
+  defp only_loopback?(given) do
+    interfaces = List.wrap(Type.clean({:list, :interface, 1}, given[:multicast_if]))
+    interfaces != [] and Enum.all?(interfaces, &loopback?/1)
+  end
 
-  defp network(config) do
-    group = Type.clean(:address, config[:multicast_addr])
-    broadcast? = match?({:ok, {first, _, _, _}} when first not in 224..239, Address.parse(group))
+  defp loopback?(name) when name in ["lo", "lo0"], do: true
+  defp loopback?(address), do: match?({:ok, {127, _, _, _}}, Address.parse(address))
 
+  ## With a secret
+
+  defp for_the_network(given) do
+    # An environment variable that isn't set gives nil.
+    given = List.delete(given, {:multicast_if, nil})
+    multicast = if broadcast?(given), do: [], else: multicast_defaults(given)
+    Keyword.merge([authentication: :required, resolve: true] ++ multicast, given)
+  end
+
+  defp broadcast?(given) do
+    case Address.parse(Type.clean(:address, given[:multicast_addr])) do
+      {:ok, {first, _, _, _}} when first not in 224..239 -> true
+      _group_or_invalid -> set_to?(given[:broadcast_only], true)
+    end
+  end
+
+  defp multicast_defaults(given) do
     # A group of its own keeps a cluster apart from others, and a TTL of 0 keeps it on its host.
-    fallback? = group == nil and config[:multicast_ttl] not in [0, "0"]
-
-    if broadcast? or Type.clean({:one_of, [true]}, config[:broadcast_only]) == true,
-      do: [],
-      else: [multicast_if: :all, broadcast_fallback: fallback?, warn_interfaces: false]
+    fallback? = given[:multicast_addr] == nil and given[:multicast_ttl] not in [0, "0"]
+    [multicast_if: :all, broadcast_fallback: fallback?, warn_interfaces: false]
   end
+
+  defp set_to?(value, atom), do: Type.clean({:one_of, [atom]}, value) == atom
 end

@@ -22,7 +22,7 @@ defmodule NativeGossip.Options.Keys do
       for {key, option} <- unknown(config, known),
           do: %{warning: :unknown_option, option: key, suggestion: option}
 
-    repeated = Enum.filter(known, &match?([_, _ | _], Keyword.get_values(config, &1)))
+    repeated = Enum.filter(known, &(length(Keyword.get_values(config, &1)) > 1))
     unknown ++ Enum.map(repeated, &%{warning: :repeated_option, option: &1})
   end
 

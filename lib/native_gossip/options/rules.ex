@@ -4,122 +4,169 @@ defmodule NativeGossip.Options.Rules do
 
   alias NativeGossip.Options
   alias NativeGossip.Options.{Address, Child, Keys}
+  alias NativeGossip.Output.Words
 
   # In bytes. Anyone who records a heartbeat can test guesses offline, and there is no key stretching: a secret needs
   # the 128 bits of 16 random bytes.
   @short_secret 16
+
+  # Secrets from the documentation of libcluster, and from ours.
   @documented ~w(somepassword choose-one choose-another old new)
 
   @typedoc "An option that doesn't fit the others, what was expected, and what was given."
   @type conflict :: {option :: atom, expected :: String.t(), given :: String.t()}
 
+  @doc "The first conflict, if there is any."
   @spec conflict(Options.t()) :: conflict | nil
   def conflict(options) do
-    missing_secret(options) || wrong_target(options) ||
-      Enum.find_value(addresses(options), &wrong_address(&1, options.multicast_addr))
+    of_addresses = Enum.flat_map(addresses(options), &wrong_address(&1, options.multicast_addr))
+    List.first(missing_secret(options) ++ wrong_target(options) ++ of_addresses)
   end
 
   defp missing_secret(%{secret: [], authentication: :required}),
-    do: needs_secret(:authentication, ":required")
+    do: [needs_secret(:authentication, ":required")]
 
-  defp missing_secret(%{secret: [], seal: false}), do: needs_secret(:seal, "false")
-  defp missing_secret(%{secret: [], resolve: true}), do: needs_secret(:resolve, "true")
-  defp missing_secret(_options), do: nil
+  defp missing_secret(%{secret: [], seal: false}), do: [needs_secret(:seal, "false")]
+  defp missing_secret(%{secret: [], resolve: true}), do: [needs_secret(:resolve, "true")]
+  defp missing_secret(_options), do: []
 
-  defp needs_secret(name, given),
-    do: {name, "a secret as well: set option secret, or leave #{name} out", given}
-
-  defp wrong_target(%{multicast_addr: target, broadcast_only: broadcast_only}) do
-    expected = "an IPv4 address, or an IPv6 multicast address (ff00::/8) without broadcast_only"
-
-    if broadcast_only and Address.family(target) == :inet6,
-      do: {:multicast_addr, expected, text(target)}
+  defp needs_secret(name, given) do
+    {name, "a secret as well: set option secret, or leave #{name} out", given}
   end
+
+  # IPv6 has no broadcast.
+  defp wrong_target(%{broadcast_only: true, multicast_addr: {_, _, _, _, _, _, _, _} = target}) do
+    expected = "an IPv4 address, or an IPv6 multicast address (ff00::/8) without broadcast_only"
+    [{:multicast_addr, expected, Words.address(target)}]
+  end
+
+  defp wrong_target(_options), do: []
 
   # A topology has one socket, which speaks one family. Link-local addresses need a zone, for which an address has no
   # place; among the interfaces of this host they are unambiguous without it.
   defp wrong_address({name, address}, group) do
     cond do
       Address.family(address) != Address.family(group) ->
-        {name, "an address of the same family as multicast_addr (#{text(group)})", text(address)}
+        [
+          {name, "an address of the same family as multicast_addr (#{Words.address(group)})",
+           Words.address(address)}
+        ]
 
       name != :multicast_if and Address.link_local?(address) ->
-        {name, "an address that isn't link-local, as fe80::/10 needs a zone", text(address)}
+        [
+          {name, "an address that isn't link-local, as fe80::/10 needs a zone",
+           Words.address(address)}
+        ]
 
       true ->
-        nil
+        []
     end
   end
 
+  # Names of hosts and interfaces are left out.
   defp addresses(options) do
-    interfaces = for address <- List.wrap(options.multicast_if), do: {:multicast_if, address}
-    seeds = for {host, _port} <- options.seeds, do: {:seeds, host}
+    interfaces =
+      for address <- List.wrap(options.multicast_if),
+          is_tuple(address),
+          do: {:multicast_if, address}
 
-    for {_name, address} = named <- [{:if_addr, options.if_addr}] ++ interfaces ++ seeds,
-        is_tuple(address),
-        do: named
+    seeds = for {host, _port} <- options.seeds, is_tuple(host), do: {:seeds, host}
+    [{:if_addr, options.if_addr}] ++ interfaces ++ seeds
   end
 
   @doc "Warnings about valid options. `config` is what the user gave."
-  @spec warnings(Options.t(), config :: keyword, {family :: atom, name :: atom}) :: [
+  @spec warnings(Options.t(), config :: keyword, os_type :: {atom, atom}) :: [
           {:option_warning, map}
         ]
-  def warnings(options, config, os \\ :os.type()) do
-    checks =
-      secret_warnings(options, config) ++
-        network_warnings(options) ++ bound(options, os) ++ kubernetes(options)
-
-    warnings = for {warning, true} <- checks, do: warning
-    of_keys = Keys.warnings(Keyword.delete(config, Child), Map.keys(Map.from_struct(options)))
-    Enum.map(of_keys ++ warnings, &{:option_warning, &1})
-  end
-
-  defp local?(options),
-    do: match?(%{multicast_if: [{127, _, _, _}], seeds: [], broadcast_only: false}, options)
-
-  defp secret_warnings(%{secret: secrets} = options, config) do
-    # System.get_env/1 returns nil if the variable isn't set.
-    unset =
-      if local?(options),
-        do: %{warning: :local_only, expected: config[Child] == nil},
-        else: %{warning: :secret_nil}
-
-    # Random bytes may contain anything.
-    texts = Enum.filter(secrets, &String.valid?/1)
-    several_lines? = Enum.any?(texts, &(String.trim(&1) =~ "\n"))
-    documented? = Enum.any?(texts, &(String.trim(&1) in @documented))
-    short? = Enum.any?(secrets, &(byte_size(&1) < @short_secret))
-    padded? = Enum.any?(texts, &(String.trim(&1) != &1))
+  def warnings(options, config, os_type \\ :os.type()) do
+    known_keys = options |> Map.from_struct() |> Map.keys()
 
     [
-      {unset, Keyword.fetch(config, :secret) == {:ok, nil}},
-      {%{warning: :secret_several_lines}, several_lines?},
-      {%{warning: :secret_padded}, padded? and not several_lines?},
-      {%{warning: :secret_documented}, documented?},
-      {%{warning: :secret_short}, short? and not documented?}
+      Keys.warnings(Keyword.delete(config, Child), known_keys),
+      secret_unset(options, config),
+      secret_whitespace(options.secret),
+      secret_weak(options.secret),
+      broadcast_to_group(options),
+      unused_interfaces(options),
+      bound_to_one_address(options, os_type),
+      no_seeds(options)
     ]
+    |> Enum.concat()
+    |> Enum.map(&{:option_warning, &1})
   end
 
-  defp network_warnings(%{broadcast_only: true, multicast_addr: target} = options) do
-    [
-      {%{warning: :broadcast_to_group, group: target}, Address.multicast?(target)},
-      {%{warning: :unused_interfaces}, options.multicast_if != nil}
-    ]
+  # System.get_env/1 returns nil if the variable isn't set.
+  defp secret_unset(options, config) do
+    cond do
+      Keyword.fetch(config, :secret) != {:ok, nil} ->
+        []
+
+      local_only?(options) ->
+        [%{warning: :local_only, expected: config[Child] != :secret_forgotten}]
+
+      true ->
+        [%{warning: :secret_nil}]
+    end
   end
 
-  defp network_warnings(_options), do: []
+  defp secret_whitespace(secrets) do
+    cond do
+      Enum.any?(texts(secrets), &(String.trim(&1) =~ "\n")) -> [%{warning: :secret_several_lines}]
+      Enum.any?(texts(secrets), &(String.trim(&1) != &1)) -> [%{warning: :secret_padded}]
+      true -> []
+    end
+  end
 
-  # Pods on one host find each other by multicast, so nothing else would show that the other hosts are missing.
-  defp kubernetes(options) do
-    in_pod? = System.get_env("KUBERNETES_SERVICE_HOST") != nil
-    [{%{warning: :no_seeds}, in_pod? and options.seeds == [] and not local?(options)}]
+  defp secret_weak(secrets) do
+    cond do
+      Enum.any?(texts(secrets), &(String.trim(&1) in @documented)) ->
+        [%{warning: :secret_documented}]
+
+      Enum.any?(secrets, &(byte_size(&1) < @short_secret)) ->
+        [%{warning: :secret_short}]
+
+      true ->
+        []
+    end
+  end
+
+  # Random bytes may contain anything.
+  defp texts(secrets), do: Enum.filter(secrets, &String.valid?/1)
+
+  defp broadcast_to_group(%{multicast_addr: target} = options) do
+    if options.broadcast_only and Address.multicast?(target) do
+      [%{warning: :broadcast_to_group, group: target}]
+    else
+      []
+    end
+  end
+
+  defp unused_interfaces(options) do
+    if options.broadcast_only and options.multicast_if != nil,
+      do: [%{warning: :unused_interfaces}],
+      else: []
   end
 
   # Only Windows delivers multicast and broadcasts to a socket that is bound to an address of the host.
-  defp bound(%{if_addr: bound, multicast_addr: group}, {os, _}) do
-    receives? = bound in [Address.unspecified(Address.family(group)), group]
-    [{%{warning: :bound_to_one_address, address: bound}, os == :unix and not receives?}]
+  defp bound_to_one_address(_options, {:win32, _name}), do: []
+
+  defp bound_to_one_address(%{if_addr: bound, multicast_addr: group}, _unix) do
+    if bound in [Address.unspecified(Address.family(group)), group] do
+      []
+    else
+      [%{warning: :bound_to_one_address, address: bound}]
+    end
   end
 
-  defp text(address), do: NativeGossip.Output.Words.address(address)
+  # Pods on one host find each other by multicast, so nothing else would show that the other hosts are missing.
+  defp no_seeds(options) do
+    in_pod? = System.get_env("KUBERNETES_SERVICE_HOST") != nil
+
+    if in_pod? and options.seeds == [] and not local_only?(options),
+      do: [%{warning: :no_seeds}],
+      else: []
+  end
+
+  defp local_only?(%{multicast_if: [{127, _, _, _}], seeds: [], broadcast_only: false}), do: true
+  defp local_only?(_options), do: false
 end

@@ -41,9 +41,11 @@ defmodule NativeGossip.Options.Type do
   def clean({:list, :secret, _max}, given), do: given
 
   def clean({:list, type, _max}, given) do
-    if is_binary(given) or list?(given),
-      do: for(item <- List.wrap(given), part <- split(item), do: clean(type, part)),
-      else: given
+    if is_binary(given) or list?(given) do
+      given |> List.wrap() |> Enum.flat_map(&split/1) |> Enum.map(&clean(type, &1))
+    else
+      given
+    end
   end
 
   def clean(type, text) when is_binary(text), do: from_text(type, String.trim(text))
@@ -79,25 +81,28 @@ defmodule NativeGossip.Options.Type do
 
   def parse({:list, type, max}, given) do
     values = if list?(given), do: given, else: [given]
-    parsed = Enum.map(values, &parse(type, &1))
 
-    cond do
-      error = List.keyfind(parsed, :error, 0) -> error
-      values == [] or length(values) > max -> {:error, given}
-      # Each secret has its place in the readiness.
-      type == :secret -> {:ok, values}
-      true -> {:ok, Enum.uniq(Keyword.values(parsed))}
+    case parse_each(type, values) do
+      {:ok, parsed} when length(parsed) in 1..max//1 -> {:ok, without_repeats(type, parsed)}
+      {:ok, _none_or_too_many} -> {:error, given}
+      {:error, wrong} -> {:error, wrong}
     end
   end
 
   def parse(:address, given) do
-    with :error <- Address.parse(given), do: {:error, given}
+    case Address.parse(given) do
+      {:ok, address} -> {:ok, address}
+      :error -> {:error, given}
+    end
   end
 
   def parse(:interface, :all), do: {:ok, :all}
 
   def parse(:interface, given) do
-    with :error <- Address.parse(given), do: check(given, interface_name?(given))
+    case Address.parse(given) do
+      {:ok, address} -> {:ok, address}
+      :error -> check(given, interface_name?(given))
+    end
   end
 
   def parse(:label, given), do: check(given, text?(given))
@@ -125,6 +130,19 @@ defmodule NativeGossip.Options.Type do
 
   defp list?(term), do: is_list(term) and not List.improper?(term) and not charlist?(term)
 
+  defp parse_each(type, values) do
+    results = Enum.map(values, &parse(type, &1))
+
+    case List.keyfind(results, :error, 0) do
+      nil -> {:ok, Enum.map(results, fn {:ok, value} -> value end)}
+      error -> error
+    end
+  end
+
+  # `NativeGossip.readiness/1` has a count for each secret that was given.
+  defp without_repeats(:secret, secrets), do: secrets
+  defp without_repeats(_type, values), do: Enum.uniq(values)
+
   defp check(given, true), do: {:ok, given}
   defp check(given, false), do: {:error, given}
 
@@ -147,12 +165,13 @@ defmodule NativeGossip.Options.Type do
   end
 
   defp parse_host(given) do
-    with :error <- Address.parse(given, &:inet.parse_strict_address/1) do
-      if is_binary(given) and host_name?(given), do: {:ok, given}, else: :error
+    case Address.parse(given, &:inet.parse_strict_address/1) do
+      {:ok, address} -> {:ok, address}
+      :error -> if is_binary(given) and host_name?(given), do: {:ok, given}, else: :error
     end
   end
 
-  # Only digits and dots are a mistyped address.
+  # Text that has only digits and dots is a mistyped address.
   defp host_name?(text), do: text =~ ~r/\A(?![\d.]+\z)[0-9A-Za-z._-]+\z/
 
   # Names such as "eth0.100", "eth0:1" and "Ethernet 2", but no mistyped addresses: "10.0.0.300", "fe80::x".

@@ -42,8 +42,11 @@ defmodule NativeGossip.Topology.Dialler do
     Directory.resolving()
     |> Enum.map(&{&1, Native.place(&1.native, node_name(target))})
     |> Enum.reject(fn {_entry, place} -> place == nil end)
-    |> Enum.min_by(fn {_entry, place} -> {place.gone, place.addresses == []} end, fn -> nil end)
+    |> Enum.min_by(fn {_entry, place} -> doubts(place) end, fn -> nil end)
   end
+
+  # Compared from left to right, and false is less than true.
+  defp doubts(place), do: {place.gone, place.addresses == []}
 
   @doc "The address of the node's name, or nil if it doesn't resolve soon."
   @spec named_address(t) :: :inet.ip_address() | nil
@@ -96,15 +99,19 @@ defmodule NativeGossip.Topology.Dialler do
   ## The ways
 
   defp try_way(:erlang, target, _place, _accepted) do
-    with {:ok, endpoint} <- as_erlang(target), do: check(endpoint, target)
+    case as_erlang(target) do
+      {:ok, endpoint} -> check(endpoint, target)
+      {:error, reason} -> {:error, reason}
+    end
   end
 
   defp try_way(:heartbeats, target, place, accepted), do: by_place(target, place, accepted)
   defp try_way(:peers, target, _place, _accepted), do: search(target)
 
   defp as_erlang(target) do
-    with {:ok, address} <- :inet.getaddr(target.host, target.family) do
-      ask_epmd(address, target)
+    case :inet.getaddr(target.host, target.family) do
+      {:ok, address} -> ask_epmd(address, target)
+      {:error, reason} -> {:error, reason}
     end
   end
 
@@ -129,14 +136,25 @@ defmodule NativeGossip.Topology.Dialler do
 
   # `global` dials each node that a peer has, often before its first heartbeat arrives or any peer knows where it is.
   defp search(target) do
-    with {:error, reason} <- by_new_heartbeat(target),
-         {:error, _reason} <- Hearsay.ask(node_name(target), &by_place(target, &1, nil)) do
-      if Otp.global_expects?(String.to_existing_atom(node_name(target))) do
-        Process.sleep(@search_pause)
-        search(target)
-      else
-        {:error, reason}
-      end
+    case search_once(target) do
+      {:ok, endpoint} -> {:ok, endpoint}
+      {:error, _reason} -> search_again(target)
+    end
+  end
+
+  defp search_once(target) do
+    case by_new_heartbeat(target) do
+      {:ok, endpoint} -> {:ok, endpoint}
+      {:error, _reason} -> Hearsay.ask(node_name(target), &by_place(target, &1, nil))
+    end
+  end
+
+  defp search_again(target) do
+    if Otp.global_expects?(String.to_existing_atom(node_name(target))) do
+      Process.sleep(@search_pause)
+      search(target)
+    else
+      {:error, :not_found}
     end
   end
 
@@ -157,14 +175,27 @@ defmodule NativeGossip.Topology.Dialler do
   end
 
   defp check({address, :epmd}, target) do
-    with {:ok, endpoint} <- ask_epmd(address, target), do: check(endpoint, target)
+    case ask_epmd(address, target) do
+      {:ok, endpoint} -> check(endpoint, target)
+      {:error, reason} -> {:error, reason}
+    end
   end
 
   # Many hosts resolve unknown names to the loopback, where this node has the same name and maybe the same port.
-  defp check({address, port} = endpoint, target) do
-    with false <- Distribution.own_listener?(endpoint),
-         {:ok, _socket} <- Distribution.connect(address, port, [target.family], :infinity) do
-      {:ok, endpoint}
+  defp check(endpoint, target) do
+    if Distribution.own_listener?(endpoint),
+      do: {:error, :own_listener},
+      else: connect(endpoint, target)
+  end
+
+  defp connect(endpoint, target) do
+    case Distribution.connect(
+           endpoint,
+           Distribution.connect_options() ++ [target.family],
+           :infinity
+         ) do
+      {:ok, _socket} -> {:ok, endpoint}
+      {:error, reason} -> {:error, reason}
     end
   end
 

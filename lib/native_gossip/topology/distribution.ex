@@ -14,21 +14,26 @@ defmodule NativeGossip.Topology.Distribution do
     end
   end
 
-  @doc "The value of `-proto_dist`. Given twice, OTP 25 and 26 ignore it."
+  @doc "The value of `-proto_dist`. Given twice, OTP 25 and 26 ignore it, and later ones take the first."
   @spec proto_dist() :: String.t()
   def proto_dist do
-    case {:init.get_argument(:proto_dist), System.otp_release()} do
-      {{:ok, [[name | _] | again]}, otp} when again == [] or otp >= "27" -> "#{name}"
-      _default -> "inet_tcp"
+    first_counts? = System.otp_release() >= "27"
+
+    case :init.get_argument(:proto_dist) do
+      {:ok, [[name | _]]} -> to_string(name)
+      {:ok, [[name | _] | _again]} when first_counts? -> to_string(name)
+      _none -> "inet_tcp"
     end
   end
 
-  @doc "Opens a TCP connection as the distribution would."
-  @spec connect(:inet.socket_address() | charlist, :inet.port_number(), list, timeout) ::
-          {:ok, port} | {:error, term}
-  def connect(address, port, options, timeout) do
-    ours = Application.get_env(:kernel, :inet_dist_connect_options, [])
-    :gen_tcp.connect(address, port, ours ++ options, timeout)
+  @doc "The socket options with which the distribution dials."
+  @spec connect_options() :: list
+  def connect_options, do: Application.get_env(:kernel, :inet_dist_connect_options, [])
+
+  @doc "Like `:gen_tcp.connect/4`, but never exits."
+  @spec connect(Otp.endpoint(), options :: list, timeout) :: {:ok, port} | {:error, term}
+  def connect({address, port}, options, timeout) do
+    :gen_tcp.connect(address, port, options, timeout)
   catch
     # This is how :gen_tcp reports EINVAL, for example from a blackhole route.
     :exit, :badarg -> {:error, :einval}

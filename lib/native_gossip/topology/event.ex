@@ -81,6 +81,14 @@ defmodule NativeGossip.Topology.Event do
   @type name :: atom
   @type t :: {name, fields :: map}
 
+  @type description :: %{
+          telemetry: [atom, ...],
+          level: :debug | :info | :warning,
+          fields: [atom],
+          optional_fields: [atom],
+          meaning: String.t()
+        }
+
   @spec emit(topology :: term, t) :: :ok
   def emit(topology, {name, fields}) do
     fields = Map.merge(fields, %{count: 1, topology: topology})
@@ -102,15 +110,36 @@ defmodule NativeGossip.Topology.Event do
   @spec names() :: [name]
   def names, do: Enum.map(@table, &elem(&1, 0))
 
-  @spec describe(name) :: %{
-          telemetry: [atom, ...],
-          level: atom,
-          fields: {[atom], term},
-          meaning: String.t()
-        }
+  @spec describe(name) :: description
   def describe(name) do
     {^name, event, level, fields, meaning} = List.keyfind!(@table, name, 0)
-    fields = {fields, Keyword.get(@optional, name, [])}
-    %{telemetry: [:native_gossip | event], level: level, fields: fields, meaning: meaning}
+
+    %{
+      telemetry: [:native_gossip | event],
+      level: level,
+      fields: fields,
+      optional_fields: Keyword.get(@optional, name, []),
+      meaning: meaning
+    }
+  end
+
+  @doc "All events as a table for the documentation."
+  @spec markdown() :: String.t()
+  def markdown do
+    "| event | measurements | metadata | when |\n|---|---|---|---|\n" <>
+      Enum.map_join(names(), &row(describe(&1)))
+  end
+
+  defp row(event) do
+    {measurements, metadata} =
+      Enum.split_with(event.fields ++ event.optional_fields, &measurement?/1)
+
+    "| `#{inspect(event.telemetry)}` | #{cell(measurements, event)} | #{cell(metadata, event)} | #{event.meaning} |\n"
+  end
+
+  defp cell(fields, event) do
+    Enum.map_join(fields, ", ", fn field ->
+      if field in event.optional_fields, do: "`#{field}`?", else: "`#{field}`"
+    end)
   end
 end

@@ -36,9 +36,7 @@ defmodule NativeGossip.Topology.Hearsay do
   end
 
   defp seen_from_here(address, peer) do
-    if Address.loopback?(address),
-      do: List.wrap(Distribution.remote_address(peer)),
-      else: [address]
+    if Address.loopback?(address), do: connection_addresses(peer), else: [address]
   end
 
   @doc """
@@ -47,15 +45,17 @@ defmodule NativeGossip.Topology.Hearsay do
   """
   @spec tell(node :: String.t()) :: {[:inet.ip_address()], :inet.port_number()} | nil
   def tell(name) do
-    connected = Enum.find(Node.list(), &(Atom.to_string(&1) == name))
-    addresses = List.wrap(connected && Distribution.remote_address(connected))
+    node = Enum.find(Node.list(), &(Atom.to_string(&1) == name))
 
-    case {heard(name), addresses} do
+    case {heard(name), connection_addresses(node)} do
       {nil, []} -> nil
-      {nil, _connected} -> {addresses, listening_port(connected)}
-      {place, _any} -> {Enum.uniq(place.addresses ++ addresses), place.port}
+      {nil, addresses} -> {addresses, listening_port(node)}
+      {place, addresses} -> {Enum.uniq(place.addresses ++ addresses), place.port}
     end
   end
+
+  defp connection_addresses(nil), do: []
+  defp connection_addresses(node), do: List.wrap(Distribution.remote_address(node))
 
   defp heard(name) do
     Directory.all()
@@ -66,11 +66,12 @@ defmodule NativeGossip.Topology.Hearsay do
   # If the node has dialled us, our connection doesn't show its port. Its own epmd knows it, whatever the firewalls say.
   defp listening_port(node) do
     [name, _host] = node |> Atom.to_string() |> String.split("@")
-    arguments = [String.to_charlist(name), {127, 0, 0, 1}]
 
-    case Deadline.within(@port_timeout, fn ->
-           :erpc.call(node, :erl_epmd, :port_please, arguments)
-         end) do
+    ask = fn ->
+      :erpc.call(node, :erl_epmd, :port_please, [String.to_charlist(name), {127, 0, 0, 1}])
+    end
+
+    case Deadline.within(@port_timeout, ask) do
       {:port, port, _version} -> port
       _unknown -> 0
     end

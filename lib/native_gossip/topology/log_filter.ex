@@ -17,7 +17,7 @@ defmodule NativeGossip.Topology.LogFilter do
   @spec filter(:logger.log_event(), nil) :: :stop | :ignore
   def filter(%{meta: %{mfa: {Cluster.Logger, _, _}}, msg: {:string, line}}, nil) do
     attempt? = String.contains?(IO.chardata_to_string(line), @lines)
-    if Process.get(__MODULE__) && attempt?, do: :stop, else: :ignore
+    if attempt? and Process.get(__MODULE__, false), do: :stop, else: :ignore
   end
 
   def filter(_event, nil), do: :ignore

@@ -9,6 +9,9 @@ defmodule NativeGossip.Topology.NodeWatch do
 
   @type t :: {:unnamed_since, ms :: integer} | :unnamed | :named
 
+  @spec new(now_ms :: integer) :: {:unnamed_since, integer}
+  def new(now), do: {:unnamed_since, now}
+
   @doc "Takes note of whether the node is alive. Returns the event to emit, once for each change."
   @spec observe(t, alive? :: boolean, now_ms :: integer) :: {Event.name() | nil, t}
   def observe({:unnamed_since, _}, true, _now), do: {nil, :named}
@@ -20,20 +23,29 @@ defmodule NativeGossip.Topology.NodeWatch do
   def observe(:named, false, _now), do: {:node_stopped, :unnamed}
   def observe(watch, _alive?, _now), do: {nil, watch}
 
-  @doc """
-  The warnings that currently apply.
-
-  A cookie that Erlang generates has twenty letters, which all follow from a 36-bit number (auth.erl). A node that
-  connects sends a digest of its cookie, so anyone who can forge a heartbeat can search for it offline.
-  """
+  @doc "The warnings that currently apply."
   @spec warnings(Entry.t()) :: [Event.t()]
-  def warnings(%{options: options} = entry) do
+  def warnings(entry) do
     cond do
-      not Node.alive?() -> [{:node_unnamed, %{node: node(), expected: not options.warn_unnamed}}]
-      options.authentication == :required -> []
-      Enum.any?(entry.warnings, &match?({_, %{warning: :local_only}}, &1)) -> []
-      "#{Node.get_cookie()}" =~ ~r/\A[A-Z]{20}\z/ -> [{:cookie_weak, %{}}]
-      true -> []
+      not Node.alive?() ->
+        [{:node_unnamed, %{node: node(), expected: not entry.options.warn_unnamed}}]
+
+      accepts_forged_heartbeats?(entry) and generated?(Node.get_cookie()) ->
+        [{:cookie_weak, %{}}]
+
+      true ->
+        []
     end
   end
+
+  defp accepts_forged_heartbeats?(entry) do
+    local_only? =
+      Enum.any?(entry.warnings, &match?({:option_warning, %{warning: :local_only}}, &1))
+
+    entry.options.authentication != :required and not local_only?
+  end
+
+  # A cookie that Erlang generates has twenty letters, which all follow from a 36-bit number (auth.erl). A node that
+  # connects sends a digest of its cookie, so anyone who can forge a heartbeat can search for it offline.
+  defp generated?(cookie), do: Atom.to_string(cookie) =~ ~r/\A[A-Z]{20}\z/
 end

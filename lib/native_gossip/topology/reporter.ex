@@ -1,15 +1,19 @@
 defmodule NativeGossip.Topology.Reporter do
   @moduledoc false
-  # Emits the loop's events, so that a slow telemetry handler or log can't stop the heartbeats.
+  # Emits the loop's events, so that a slow telemetry handler or log can't stop the heartbeats. It also adds the facts that
+  # the Rust core doesn't have.
 
   use GenServer
 
   alias NativeGossip.Native
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Distribution, Entry, Event, Loop, NodeWatch, Route}
+  alias NativeGossip.Topology.{Distribution, Entry, Event, NodeWatch, Route}
 
   # Events that may wait for a handler. With libcluster's debug flag, each heartbeat is one.
   @backlog 10_000
+
+  # In ms. How late a heartbeat may be, and its sender still counts as heard.
+  @heartbeat_delay 500
 
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
@@ -17,11 +21,17 @@ defmodule NativeGossip.Topology.Reporter do
   @doc "Queues an event, or drops it if too many are waiting. `:named` stands for the warnings about a new name."
   @spec report(Entry.t(), Event.t() | :named) :: :ok
   def report(entry, event) do
-    with pid when is_pid(pid) <- Entry.process(entry, :reporter),
-         {_, waiting} when waiting < @backlog <- Process.info(pid, :message_queue_len),
-         do: GenServer.cast(pid, event)
+    reporter = Entry.process(entry, :reporter)
+    if has_room?(reporter), do: GenServer.cast(reporter, event), else: :ok
+  end
 
-    :ok
+  defp has_room?(nil), do: false
+
+  defp has_room?(reporter) do
+    case Process.info(reporter, :message_queue_len) do
+      {:message_queue_len, waiting} -> waiting < @backlog
+      nil -> false
+    end
   end
 
   @impl true
@@ -43,8 +53,9 @@ defmodule NativeGossip.Topology.Reporter do
   defp expand(:named, entry), do: NodeWatch.warnings(entry)
   defp expand({:node_unnamed, _fields}, entry), do: NodeWatch.warnings(entry)
 
-  defp expand({:group_joined = name, fields}, entry),
-    do: [{name, Map.put(fields, :heartbeat_form, entry.heartbeat_form)}]
+  defp expand({:group_joined, fields}, entry) do
+    [{:group_joined, Map.put(fields, :heartbeat_form, entry.heartbeat_form)}]
+  end
 
   defp expand({:peer_connected, fields}, entry) do
     case unheard_address(entry, fields.node) do
@@ -54,21 +65,19 @@ defmodule NativeGossip.Topology.Reporter do
   end
 
   defp expand({:peer_disconnected, %{reason: :net_tick_timeout} = fields}, entry) do
-    [{:peer_disconnected, Map.put(fields, :heartbeats_arrive, heard_lately?(entry, fields.node))}]
+    arrive? = fields.heard_ms <= entry.options.heartbeat_interval + @heartbeat_delay
+
+    [
+      {:peer_disconnected,
+       %{node: fields.node, reason: fields.reason, heartbeats_arrive: arrive?}}
+    ]
   end
+
+  defp expand({:peer_disconnected, fields}, _entry),
+    do: [{:peer_disconnected, Map.delete(fields, :heard_ms)}]
 
   defp expand({:fault_raised, fault}, entry), do: [Event.fault(fault, entry.options.seeds != [])]
   defp expand(event, _entry), do: [event]
-
-  # Within one gap between heartbeats, and the time that this event took.
-  defp heard_lately?(entry, name) do
-    lately_ms = entry.options.heartbeat_interval + 500
-
-    case Loop.ask(entry, &Native.peers/1) do
-      {:ok, peers} -> Enum.any?(peers, &(&1.name == name and &1.heard_ms <= lately_ms))
-      {:error, _stopped_or_busy} -> false
-    end
-  end
 
   # The peer's name may lead around the network that its heartbeats use. Within this host, that doesn't matter.
   defp unheard_address(entry, name) do

@@ -2,6 +2,8 @@ defmodule NativeGossip.Topology.Throttle do
   @moduledoc false
   # Decides whether to report a state: only if it changed, and less and less often if it keeps changing.
 
+  alias NativeGossip.Native
+
   # After this long without a report, the pauses start over.
   @day_ms 86_400_000
 
@@ -10,13 +12,19 @@ defmodule NativeGossip.Topology.Throttle do
 
   @spec check(t, state :: term, now_ms :: integer) :: {report? :: boolean, t}
   def check(history, state, now \\ System.monotonic_time(:millisecond))
-  def check(%{state: state} = history, state, _now), do: {false, history}
+  def check(nil, state, now), do: {true, %{state: state, reports: 1, at: now}}
 
-  def check(%{reports: reports, at: at} = history, state, now) when now - at < @day_ms do
-    if now - at >= NativeGossip.Native.log_pause(reports - 1),
-      do: {true, %{state: state, reports: reports + 1, at: now}},
-      else: {false, history}
+  def check(history, state, now) do
+    cond do
+      history.state == state -> {false, history}
+      now - history.at >= @day_ms -> check(nil, state, now)
+      now - history.at < Native.log_pause(history.reports - 1) -> {false, history}
+      true -> {true, %{state: state, reports: history.reports + 1, at: now}}
+    end
   end
 
-  def check(_history, state, now), do: {true, %{state: state, reports: 1, at: now}}
+  @doc "Makes any next state count as a change. The pauses stay."
+  @spec forget_state(t) :: t
+  def forget_state(nil), do: nil
+  def forget_state(history), do: %{history | state: nil}
 end

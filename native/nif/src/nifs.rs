@@ -121,7 +121,7 @@ fn peers(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> NifResult<Vec<Te
 #[rustler::nif]
 fn roll_call(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> Vec<(Atom, u64)> {
     let peers = gossip_loop.with_driver(|driver| driver.roll_call()).unwrap_or_default();
-    peers.iter().map(|(node, ago)| (atom(env, node.as_str()), status::millis(*ago))).collect()
+    peers.iter().map(|(node, ago)| (atom(env, node.as_str()), terms::millis(*ago))).collect()
 }
 
 #[rustler::nif]
@@ -142,7 +142,7 @@ fn loops() -> usize {
 
 #[rustler::nif]
 fn log_pause(lines: u32) -> u64 {
-    status::millis(native_gossip_core::log_pause(lines))
+    terms::millis(native_gossip_core::log_pause(lines))
 }
 
 #[rustler::nif]

@@ -1,7 +1,5 @@
 //! A node and its peers as terms, with the fields of `NativeGossip.Status` and `NativeGossip.Peer`.
 
-use std::time::Duration;
-
 use native_gossip_core::status::{
     LastRefused, LastingFault, MembershipStatus, PeerProblem, PeerState, PeerStatus, Place,
     Readiness, SocketStatus, Status,
@@ -10,7 +8,7 @@ use rustler::{Atom, Encoder, Env, Term};
 
 use crate::{
     events::fault_map,
-    terms::{Ip, atom, endpoint},
+    terms::{Ip, atom, endpoint, millis},
 };
 
 mod atoms {
@@ -132,8 +130,4 @@ fn lasting_fault_map<'a>(env: Env<'a>, lasting: &LastingFault) -> Term<'a> {
 /// Pairs with atoms as names.
 fn named<T>(env: Env<'_>, pairs: impl Iterator<Item = (&'static str, T)>) -> Vec<(Atom, T)> {
     pairs.map(|(name, value)| (atom(env, name), value)).collect()
-}
-
-pub(crate) fn millis(length: Duration) -> u64 {
-    u64::try_from(length.as_millis()).unwrap_or(u64::MAX)
 }

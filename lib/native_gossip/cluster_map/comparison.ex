@@ -1,0 +1,91 @@
+defmodule NativeGossip.ClusterMap.Comparison do
+  @moduledoc false
+  # The findings that no single node can have: which nodes don't hear each other, and which didn't answer.
+
+  alias NativeGossip.{ClusterMap, Finding}
+  alias NativeGossip.ClusterMap.Pairs
+  alias NativeGossip.Output.Words
+
+  @doc "Has one finding per node rather than per pair: a cluster that is split in half has thousands of deaf pairs."
+  @spec of_hearing([Pairs.t()]) :: [Finding.t()]
+  def of_hearing(pairs) do
+    deaf = cut_off(pairs, :from)
+    mute = cut_off(pairs, :to)
+
+    remaining =
+      Enum.filter(pairs, &(&1.hearing == :deaf and &1.from not in deaf and &1.to not in mute))
+
+    Enum.concat([
+      Enum.map(deaf, &Finding.new(:hears_nobody, node: &1)),
+      Enum.map(mute, &Finding.new(:heard_by_nobody, node: &1)),
+      of_deaf_pairs(remaining, Map.new(pairs, &{{&1.from, &1.to}, &1.hearing}))
+    ])
+  end
+
+  # The nodes at this end of pairs that are all deaf. It takes two pairs to know which end is at fault.
+  defp cut_off(pairs, pair_end) do
+    pairs
+    |> Enum.group_by(&Map.fetch!(&1, pair_end), & &1.hearing)
+    |> Enum.filter(fn {_name, hearings} ->
+      :heard not in hearings and Enum.count(hearings, &(&1 == :deaf)) >= 2
+    end)
+    |> Enum.map(fn {name, _hearings} -> name end)
+    |> Enum.sort()
+  end
+
+  defp of_deaf_pairs(pairs, hearings) do
+    pairs
+    |> Enum.group_by(&{code(&1, hearings[{&1.to, &1.from}]), &1.from}, & &1.to)
+    |> Enum.sort()
+    |> Enum.flat_map(fn
+      {{:duplicate, _node}, _others} -> []
+      {{code, node}, others} -> [Finding.new(code, node: node, others: others)]
+    end)
+  end
+
+  # The code depends on the opposite direction. If that is deaf too, one of the two pairs is enough.
+  defp code(_pair, :heard), do: :one_way
+  defp code(pair, :deaf) when pair.from < pair.to, do: :apart
+  defp code(_pair, :deaf), do: :duplicate
+  defp code(_pair, _unknown), do: :not_heard
+
+  @doc "Says why the peers of some nodes are unknown."
+  @spec of_missing_answers(ClusterMap.t()) :: [Finding.t()]
+  def of_missing_answers(map) do
+    asker = Enum.find(map.nodes, &(&1.name == map.node))
+
+    map.nodes
+    |> Enum.filter(&needs_finding?(&1, asker))
+    |> Enum.group_by(& &1.status)
+    |> Enum.flat_map(fn {status, nodes} -> of_status(status, nodes, map) end)
+  end
+
+  defp needs_finding?(%{status: :answered}, _asker), do: false
+
+  # The asking node reports by itself why it isn't connected to a node that it hears.
+  defp needs_finding?(%{status: :not_asked, name: name}, asker) do
+    not Pairs.hears?(asker, name) and name not in List.wrap(asker.connected)
+  end
+
+  defp needs_finding?(_node, _asker), do: true
+
+  defp of_status(:gone, nodes, _map) do
+    for {lost_ms, names} <- Enum.group_by(nodes, & &1.lost_ms, & &1.name) do
+      Finding.new(:gone, others: names, since: since(lost_ms), lost_ms: lost_ms)
+    end
+  end
+
+  defp of_status(:not_asked, nodes, map) do
+    [Finding.new(:not_asked, asker: map.node, others: Enum.map(nodes, & &1.name))]
+  end
+
+  defp of_status(status, nodes, map) do
+    Enum.map(
+      nodes,
+      &Finding.new(status, node: &1.name, reason: &1.reason, timeout_ms: map.timeout_ms)
+    )
+  end
+
+  defp since(nil), do: nil
+  defp since(lost_ms), do: " #{Words.span(lost_ms)} ago, without a goodbye"
+end

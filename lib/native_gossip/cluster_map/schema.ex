@@ -1,0 +1,80 @@
+defmodule NativeGossip.ClusterMap.Schema do
+  @moduledoc false
+  # Writes and reads the data that nodes of different versions exchange. It contains only maps with string keys, lists,
+  # strings and numbers. A reader ignores unknown keys, and treats a value of the wrong type as missing.
+
+  alias NativeGossip.Diagnosis.Table
+
+  @typedoc "A record in a list is dropped unless it has its first field."
+  @type t ::
+          :string
+          | :integer
+          | :number
+          | :boolean
+          | :count
+          | :code
+          | :level
+          | {:list, t}
+          | {:optional, t}
+          | {:record, [{atom, t}]}
+
+  # The asking node holds the answers of the whole cluster in memory.
+  @max_items 1_024
+  @max_text 600
+
+  @codes Map.new(Table.codes(:all), &{Atom.to_string(&1), &1})
+
+  @doc "The number of items that are read from a list."
+  @spec max_items() :: 1_024
+  def max_items, do: @max_items
+
+  @spec write(t, term) :: term
+  def write({:record, fields}, record) do
+    for {field, type} <- fields, Map.get(record, field) != nil, into: %{} do
+      {Atom.to_string(field), write(type, Map.fetch!(record, field))}
+    end
+  end
+
+  def write({:list, type}, values), do: Enum.map(values, &write(type, &1))
+  def write({:optional, type}, value), do: write(type, value)
+  def write(type, value) when type in [:string, :code, :level], do: to_string(value)
+  def write(_number_or_boolean, value), do: value
+
+  @doc "A missing value becomes nil, or else an empty list, 0, false, the code `:fault` or the level `:warning`."
+  @spec read(t, term) :: term
+  def read({:record, fields}, %{} = given) do
+    Map.new(fields, fn {field, type} ->
+      {field, read(type, Map.get(given, Atom.to_string(field)))}
+    end)
+  end
+
+  # `length/1` also fails the guard for an improper list.
+  def read({:list, type}, given) when length(given) >= 0 do
+    given
+    |> Enum.take(@max_items)
+    |> Enum.map(&read(type, &1))
+    |> Enum.filter(&usable?(type, &1))
+  end
+
+  def read({:list, _type}, _given), do: []
+  def read({:optional, _type}, nil), do: nil
+  def read({:optional, type}, given), do: read(type, given)
+
+  def read(:string, given) when byte_size(given) > @max_text,
+    do: String.slice(given, 0, @max_text)
+
+  def read(:string, given) when is_binary(given), do: given
+  def read(:integer, given) when is_integer(given), do: given
+  def read(:number, given) when is_number(given), do: given
+  def read(:boolean, given), do: given == true
+  def read(:count, given) when is_integer(given), do: given
+  def read(:count, _given), do: 0
+  def read(:code, given), do: Map.get(@codes, given, :fault)
+  def read(:level, "info"), do: :info
+  def read(:level, _given), do: :warning
+  def read(_type, _wrong), do: nil
+
+  defp usable?(_type, nil), do: false
+  defp usable?({:record, [{first, _type} | _rest]}, record), do: record[first] != nil
+  defp usable?(_type, _value), do: true
+end

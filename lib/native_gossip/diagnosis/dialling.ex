@@ -1,0 +1,59 @@
+defmodule NativeGossip.Diagnosis.Dialling do
+  @moduledoc false
+  # The settings with which this node dials others. A probe has to use the same ones.
+
+  alias NativeGossip.{Native, Otp}
+  alias NativeGossip.Options.Address
+  alias NativeGossip.Topology.{Deadline, Distribution}
+
+  @enforce_keys [:ours, :domain, :allowed, :connected, :carrier, :epmd, :epmd_port]
+  defstruct @enforce_keys ++ [heard: nil]
+
+  @typedoc """
+    * `ours`, `domain`: the name of this node, and whether it is short or long. Both are nil if it has none
+    * `allowed`: the list of `:net_kernel.allow/1`
+    * `epmd`: the module that finds nodes
+    * `heard`: where a doctor outside the cluster has heard the node by itself
+  """
+  @type t :: %__MODULE__{
+          ours: node | nil,
+          domain: :shortnames | :longnames | nil,
+          allowed: [node],
+          connected: [node],
+          carrier: {Address.family(), :tcp | :tls | :other},
+          epmd: module,
+          epmd_port: :inet.port_number(),
+          heard: Native.place() | nil
+        }
+
+  @doc "Before OTP 28, net_kernel resolves host names itself, and doesn't answer meanwhile. So this may time out."
+  @spec read(timeout, overrides :: keyword) :: {:ok, t} | {:error, term}
+  def read(timeout, overrides),
+    do: Deadline.within(timeout, fn -> {:ok, struct(read(), overrides)} end)
+
+  defp read do
+    %__MODULE__{
+      ours: if(Node.alive?(), do: node()),
+      domain: :net_kernel.get_state()[:name_domain],
+      allowed: Otp.allowed(),
+      connected: Node.list(:connected),
+      carrier: carrier(Distribution.proto_dist()),
+      epmd: Otp.epmd_module(),
+      epmd_port: epmd_port()
+    }
+  end
+
+  defp carrier("inet_tcp"), do: {:inet, :tcp}
+  defp carrier("inet_tls"), do: {:inet, :tls}
+  defp carrier("inet6_tcp"), do: {:inet6, :tcp}
+  defp carrier("inet6_tls"), do: {:inet6, :tls}
+  defp carrier(other), do: {if(other =~ "6", do: :inet6, else: :inet), :other}
+
+  # `erl` makes this argument of ERL_EPMD_PORT.
+  defp epmd_port do
+    case :init.get_argument(:epmd_port) do
+      {:ok, [[port | _] | _]} -> List.to_integer(port)
+      :error -> 4369
+    end
+  end
+end

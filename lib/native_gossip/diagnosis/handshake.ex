@@ -1,0 +1,124 @@
+defmodule NativeGossip.Diagnosis.Handshake do
+  @moduledoc false
+  # The last step of a probe: Erlang's handshake, up to the other node's challenge. It is never answered, so the cookie
+  # plays no part.
+
+  import Bitwise
+
+  alias NativeGossip.Diagnosis.{Dialling, Tcp}
+  alias NativeGossip.Otp
+  alias NativeGossip.Topology.Distribution
+
+  # With this node's own name, the other side would end a connection that it has to this node. It makes an atom of the
+  # name, so this one never changes.
+  @name "native_gossip_probe"
+
+  # Flags of the distribution protocol. With `@digest_25`, a node says that it has all of `@flags_25`.
+  @published 0x1
+  @digest_25 0x4000000
+  @flags_25 0x1070F94
+
+  # A challenge follows these statuses.
+  @accepting ["sok", "sok_simultaneous"]
+
+  # These are about the name of the probe, so this node may get another one.
+  @refusing ["snok", "snot_allowed", "salive"]
+
+  @tls_alert <<21, 3>>
+
+  # In bytes. A challenge with the longest name fits.
+  @longest_packet 1_100
+
+  @doc "Returns `:ok` or the obstacle, with the facts so far."
+  @spec run(node, Dialling.t(), facts :: map) :: {atom, map}
+  def run(node, %Dialling{carrier: {_family, transport}} = dialling, facts) do
+    case Tcp.connect(
+           {facts.address, facts.port},
+           Distribution.connect_options(),
+           facts.timeout_ms
+         ) do
+      {:ok, socket} ->
+        send_name(socket, dialling.ours)
+
+        case judge_status(receive_packet(socket, facts.timeout_ms), transport) do
+          :challenge_follows ->
+            judge_challenge(receive_packet(socket, facts.timeout_ms), node, facts)
+
+          {:refused_as, status} ->
+            {:ok, %{facts | status: status}}
+
+          cause ->
+            {cause, facts}
+        end
+
+      :refused ->
+        {:port_refused, facts}
+
+      :unanswered ->
+        {:port_filtered, facts}
+
+      {:unreachable, reason} ->
+        {:host_unreachable, %{facts | reason: reason}}
+    end
+  end
+
+  defp send_name(socket, ours) do
+    host = "#{ours}" |> String.split("@") |> List.last()
+    name = "#{@name}@#{host}"
+    creation = 0
+
+    hello =
+      <<?N, Otp.handshake_flags().offered::64, creation::32, byte_size(name)::16, name::binary>>
+
+    _ = :gen_tcp.send(socket, [<<byte_size(hello)::16>>, hello])
+    :ok
+  end
+
+  defp receive_packet(socket, timeout) do
+    case :gen_tcp.recv(socket, 2, timeout) do
+      {:ok, @tls_alert} -> :tls
+      {:ok, <<size::16>>} when size in 1..@longest_packet -> :gen_tcp.recv(socket, size, timeout)
+      {:ok, _other} -> :foreign
+      {:error, reason} -> {:error, reason}
+    end
+  end
+
+  defp judge_status(:tls, :tcp), do: :tls_there
+
+  # Without this node's certificate, the probe learns nothing from a TLS handshake.
+  defp judge_status(:tls, _transport), do: :ok
+
+  defp judge_status({:ok, status}, :tls) when status in @accepting or status in @refusing,
+    do: :tls_here
+
+  defp judge_status({:ok, status}, _transport) when status in @accepting, do: :challenge_follows
+
+  defp judge_status({:ok, "s" <> word = status}, _transport) when status in @refusing,
+    do: {:refused_as, word}
+
+  defp judge_status({:error, :timeout}, _transport), do: :silent
+  defp judge_status({:error, _reason}, _transport), do: :closed
+  defp judge_status(_foreign, _transport), do: :not_a_node
+
+  defp judge_challenge(
+         {:ok, <<?N, flags::64, _::64, size::16, name::binary-size(size), _::binary>>},
+         node,
+         facts
+       ) do
+    facts = %{facts | answered_as: name, published?: has?(flags, @published)}
+
+    cond do
+      name != Atom.to_string(node) -> {:other_node, facts}
+      not has?(expand(flags), Otp.handshake_flags().mandatory) -> {:old_release, facts}
+      true -> {:ok, facts}
+    end
+  end
+
+  defp judge_challenge({:error, :timeout}, _node, facts), do: {:silent, facts}
+  defp judge_challenge({:error, _closed}, _node, facts), do: {:ok, facts}
+  defp judge_challenge(_foreign, _node, facts), do: {:not_a_node, facts}
+
+  defp expand(flags), do: if(has?(flags, @digest_25), do: flags ||| @flags_25, else: flags)
+
+  defp has?(flags, wanted), do: (flags &&& wanted) == wanted
+end

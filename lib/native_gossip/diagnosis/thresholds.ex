@@ -1,0 +1,34 @@
+defmodule NativeGossip.Diagnosis.Thresholds do
+  @moduledoc false
+  # The core's thresholds (`Silence` and `Link`), for facts that it doesn't judge itself, such as those of other nodes.
+
+  @silent_intervals 6
+  @shortest_silence_ms 30_000
+  @lossy_percent 5
+  @lossy_packets 3
+
+  @typedoc "Counts of packets. They are nil for a peer that doesn't sign."
+  @type loss :: %{:received => integer | nil, :missing => integer | nil, optional(atom) => term}
+
+  @doc "Whether something that happened this long ago still describes the present."
+  @spec recent?(ago_ms :: integer | nil, interval_ms :: integer | nil) :: boolean
+  def recent?(nil, _interval_ms), do: false
+  def recent?(ago_ms, nil), do: ago_ms <= @shortest_silence_ms
+
+  def recent?(ago_ms, interval_ms),
+    do: ago_ms <= max(@shortest_silence_ms, @silent_intervals * interval_ms)
+
+  @spec lossy?(loss) :: boolean
+  def lossy?(%{received: received, missing: missing})
+      when is_integer(received) and is_integer(missing) do
+    missing >= @lossy_packets and 100 * missing >= @lossy_percent * (received + missing)
+  end
+
+  def lossy?(_unknown), do: false
+
+  @doc "The facts of a `:lossy` finding."
+  @spec loss_facts(loss, sender :: String.t()) :: [{:sender | :missing | :of, term}, ...]
+  def loss_facts(%{received: received, missing: missing}, sender) do
+    [sender: sender, missing: missing, of: received + missing]
+  end
+end

@@ -1,0 +1,191 @@
+defmodule NativeGossip.Doctor.Findings do
+  @moduledoc false
+  # Draws conclusions from the doctor's facts.
+
+  alias NativeGossip.{Finding, Probe}
+  alias NativeGossip.Diagnosis.{Rules, Table, Thresholds}
+  alias NativeGossip.Doctor.Examination
+  alias NativeGossip.Options.Address
+
+  @of_connections [:not_connected | Table.codes(:connection)]
+
+  # Silence and unreadable packets prove nothing unless the doctor has the nodes' config.
+  @need_config [:alone, :malformed, :unsigned, :cluster]
+
+  @doc "Returns the findings that keep nodes from meeting, and the notes that don't."
+  @spec of(Examination.facts()) :: {findings :: [Finding.t()], notes :: [Finding.t()]}
+  def of(facts) do
+    all =
+      Enum.concat([
+        of_status(facts),
+        of_interfaces(facts),
+        of_twins(facts),
+        of_name_forms(facts),
+        of_probes(facts),
+        of_hidden_nodes(facts),
+        of_exchange(facts)
+      ])
+
+    alone? = alone?(facts)
+    all = if alone?, do: Rules.add_alone(all), else: all
+    {notes, findings} = all |> Finding.sort() |> Enum.split_with(&note?(&1, alone?))
+
+    if facts.guessed?, do: {without_guesses(findings), notes}, else: {findings, notes}
+  end
+
+  # A doctor outside a node also hears the node that is alone.
+  defp alone?(%{status: %{node: nil}, nodes: [only]}), do: local?(only)
+  defp alone?(%{nodes: peers}), do: peers == []
+
+  defp local?(peer), do: peer.address != nil and Address.local?(peer.address)
+
+  # Packets with another secret are only harmless if this host has peers.
+  defp note?(finding, alone?) do
+    Rules.advice?(finding) or (not alone? and of_other_cluster?(finding))
+  end
+
+  # The status lowers the level of refusals that it puts down to another cluster.
+  defp of_other_cluster?(%{facts: %{cause: _refusal}} = finding),
+    do: finding.level != Table.level(finding.code)
+
+  defp of_other_cluster?(_finding), do: false
+
+  defp without_guesses(findings) do
+    case Enum.split_with(findings, &(&1.code in @need_config)) do
+      {[], certain} -> certain
+      {_guesses, certain} -> certain ++ [Finding.new(:config_unknown)]
+    end
+  end
+
+  ## The topology's own findings
+
+  # The doctor's probes are newer than the topology's, and a node that isn't heard any more has stopped. So a finding about
+  # a connection only stays if its node is heard and wasn't probed.
+  defp of_status(facts) do
+    unprobed =
+      Enum.map(facts.nodes, & &1.name) -- Enum.map(facts.probes, &Atom.to_string(&1.node))
+
+    Enum.filter(facts.status.findings, fn
+      %{code: :alone} ->
+        false
+
+      %{code: code, nodes: nodes} when code in @of_connections ->
+        Enum.any?(unprobed, &(nodes == [&1]))
+
+      _other ->
+        true
+    end)
+  end
+
+  ## Interfaces
+
+  defp of_interfaces(facts) do
+    hears_other_hosts? = not Enum.all?(facts.nodes, &local?/1)
+
+    Enum.flat_map(
+      needed_interfaces(facts),
+      &of_interface(&1, facts.status.socket.target, hears_other_hosts?)
+    )
+  end
+
+  # As for a node, one interface that works may be enough.
+  defp needed_interfaces(%{interfaces: interfaces, options: options}) do
+    working = Enum.filter(interfaces, &(&1.echo in [:heard, :untested]))
+    if working == [] or options.warn_interfaces, do: interfaces, else: working
+  end
+
+  defp of_interface(%{echo: {:unsent, posix}} = interface, target, _hears_other_hosts?) do
+    [
+      Finding.new(:send_by,
+        target: target,
+        interface: interface,
+        text: inspect(posix),
+        posix: posix
+      )
+    ]
+  end
+
+  # With `broadcast_only`, the interface has the target's address. Not every system returns a broadcast to its sender.
+  defp of_interface(%{echo: :unheard} = interface, {group, _port}, hears_other_hosts?) do
+    if hears_other_hosts? and interface.address == group do
+      []
+    else
+      [Finding.new(:no_echo, group: group, interface: interface)]
+    end
+  end
+
+  defp of_interface(%{multicast?: false} = interface, _target, false = _hears_other_hosts?) do
+    [Finding.new(:no_multicast, interface: interface)]
+  end
+
+  defp of_interface(_interface, _target, _hears_other_hosts?), do: []
+
+  ## Names
+
+  # A node only warns after a minute, which is longer than the doctor listens.
+  defp of_twins(facts) do
+    for peer <- facts.nodes, peer.shared_ms != nil and peer.shared_ms <= 1_000 * facts.seconds do
+      Finding.new(:name_shared, node: peer.name)
+    end
+  end
+
+  defp of_name_forms(facts) do
+    {long, short} = facts.nodes |> Enum.map(& &1.name) |> Enum.split_with(&Probe.long?/1)
+
+    if long == [] or short == [],
+      do: [],
+      else: [Finding.new(:name_forms, long: long, short: short)]
+  end
+
+  ## Probes
+
+  defp of_probes(facts) do
+    harmless = [:reachable | uncertain_causes(facts)]
+
+    facts.probes
+    |> Enum.reject(&(&1.cause in harmless))
+    |> Enum.flat_map(&Rules.of_probe(&1, facts.failing))
+  end
+
+  # A VM without a name lacks the nodes' flags, so they may all use TLS, or all run without epmd.
+  defp uncertain_causes(%{ours: nil} = facts) do
+    if runs_without_epmd?(facts), do: [:tls_there, :epmd_refused], else: [:tls_there]
+  end
+
+  defp uncertain_causes(_on_a_node), do: []
+
+  defp runs_without_epmd?(facts) do
+    refused = for %{cause: :epmd_refused, node: node} <- facts.probes, do: Atom.to_string(node)
+    Enum.any?(facts.nodes, &(&1.name in refused and local?(&1)))
+  end
+
+  defp of_hidden_nodes(facts) do
+    for %{facts: %{published?: false}, node: node} <- facts.probes do
+      Finding.new(:hidden, node: Atom.to_string(node))
+    end
+  end
+
+  ## The test with another doctor
+
+  defp of_exchange(%{to: nil}), do: []
+
+  defp of_exchange(%{to: %{address: nil, sent: {:error, posix}} = to}) do
+    [Finding.new(:to_unanswered, host: to.host, reason: posix, posix: posix)]
+  end
+
+  defp of_exchange(%{to: %{sent: {:error, posix}} = to}) do
+    [Finding.new(:send_to, target: to.address, text: inspect(posix), posix: posix)]
+  end
+
+  defp of_exchange(%{to: to, status: status}) do
+    details = [host: to.host, target: status.socket.target, reason: :timeout]
+
+    cond do
+      to.arrived == [] -> [Finding.new(:to_unanswered, details)]
+      to.arrived == [:unicast] -> [Finding.new(:multicast_lost, details)]
+      to.arrived == [:multicast] -> [Finding.new(:unicast_lost, details)]
+      Thresholds.lossy?(to) -> [Finding.new(:lossy, Thresholds.loss_facts(to, to.host))]
+      true -> []
+    end
+  end
+end

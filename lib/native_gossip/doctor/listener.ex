@@ -1,0 +1,90 @@
+defmodule NativeGossip.Doctor.Listener do
+  @moduledoc false
+  # How the doctor hears heartbeats: through the running topology, or else with a loop of its own. That loop has no name,
+  # so it hears like a node but sends nothing. It closes with the process that opened it.
+
+  alias NativeGossip.{Native, Status}
+  alias NativeGossip.Diagnosis.Snapshot
+  alias NativeGossip.Doctor.{Exchange, Plan}
+  alias NativeGossip.Topology.{Entry, Loop}
+
+  @opaque t :: {:running, Entry.t()} | {:own, Native.t(), Plan.t()}
+
+  @typedoc "Whether a packet that this host sent came back to it."
+  @type echo :: :heard | :unheard | :untested | {:unsent, reason :: term}
+
+  # In ms.
+  @echo_timeout 1_000
+  @slice 50
+
+  @spec open(Plan.t()) :: t
+  def open(%Plan{running: nil} = plan),
+    do: {:own, Loop.open(bind_to_group(plan.options), nil, :doctor), plan}
+
+  def open(%Plan{running: entry}), do: {:running, entry}
+
+  # Only one socket on a port gets a unicast packet. Bound to the group, the doctor takes none from this host's nodes.
+  defp bind_to_group(options) do
+    unix? = match?({:unix, _name}, :os.type())
+
+    if unix? and not options.broadcast_only and options.if_addr == {0, 0, 0, 0} do
+      %{options | if_addr: options.multicast_addr}
+    else
+      options
+    end
+  end
+
+  @doc "Listens until a monotonic time, and returns what is known then."
+  @spec listen(t, deadline_ms :: integer) :: Snapshot.t()
+  def listen({:running, entry}, deadline) do
+    Process.sleep(max(deadline - now(), 0))
+    Snapshot.take!(entry, :peers)
+  end
+
+  def listen({:own, native, plan} = listener, deadline) do
+    serve(native)
+
+    if now() < deadline do
+      listen(listener, deadline)
+    else
+      native |> Snapshot.read(:peers) |> Snapshot.new(plan.topology, _seeds = [], plan.warnings)
+    end
+  end
+
+  @doc "Sends a test packet by an interface. A running topology does that with each heartbeat, and has its own finding."
+  @spec echo(t, Status.membership()) :: echo
+  def echo({:running, _entry}, _membership), do: :untested
+
+  def echo({:own, native, plan}, membership) do
+    heard_before = Native.counters(native).doctor
+
+    case Exchange.send_to_self(plan.options, membership) do
+      :ok -> await_echo(native, heard_before, now() + @echo_timeout)
+      unsent_or_untested -> unsent_or_untested
+    end
+  end
+
+  defp await_echo(native, heard_before, deadline) do
+    serve(native)
+
+    cond do
+      Native.counters(native).doctor > heard_before -> :heard
+      now() < deadline -> await_echo(native, heard_before, deadline)
+      true -> :unheard
+    end
+  end
+
+  @doc "Where a node with `resolve` would dial a peer. A probe finds that out by itself if the topology runs."
+  @spec place(t, name :: String.t()) :: Native.place() | nil
+  def place({:own, native, %Plan{options: %{resolve: true}}}, name),
+    do: Native.place(native, name)
+
+  def place(_listener, _name), do: nil
+
+  defp serve(native) do
+    {_status, _events} = Native.serve(native, :nonode@nohost, _debug? = false, @slice)
+    :ok
+  end
+
+  defp now, do: System.monotonic_time(:millisecond)
+end

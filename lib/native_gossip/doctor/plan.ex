@@ -1,0 +1,138 @@
+defmodule NativeGossip.Doctor.Plan do
+  @moduledoc false
+  # What the doctor is going to examine, and how: the options of `NativeGossip.Doctor.run/1`, applied to a topology.
+
+  alias Cluster.Strategy.State
+  alias NativeGossip.Options
+  alias NativeGossip.Options.{Arguments, Child}
+  alias NativeGossip.Output.Words
+  alias NativeGossip.Topology.{Directory, Entry, Event}
+
+  @enforce_keys [
+    :topology,
+    :options,
+    :warnings,
+    :running,
+    :guessed?,
+    :seconds,
+    :probe?,
+    :to,
+    :answer?,
+    :progress
+  ]
+  defstruct @enforce_keys
+
+  @typedoc "`running` is set if the doctor can listen through that topology. `guessed?` means that it has no config at all."
+  @type t :: %__MODULE__{
+          topology: term,
+          options: Options.t(),
+          warnings: [Event.t()],
+          running: Entry.t() | nil,
+          guessed?: boolean,
+          seconds: pos_integer,
+          probe?: boolean,
+          to: String.t() | nil,
+          answer?: boolean,
+          progress: (String.t() -> term)
+        }
+
+  @spec new!(keyword) :: t
+  def new!(given) do
+    arguments = validate!(given)
+    topology = choose!(topologies(arguments.child), arguments.topology)
+    config = override(topology.config, arguments.config)
+    options = Options.validate!(config, topology.name)
+
+    %__MODULE__{
+      topology: topology.name,
+      options: options,
+      warnings: Options.Rules.warnings(options, config),
+      running: running_with(topology, options),
+      guessed?: topology.name == :no_topology and given[:config] == nil,
+      seconds: arguments.seconds || default_seconds(options, arguments.answer),
+      probe?: arguments.probe,
+      to: arguments.to,
+      answer?: arguments.answer,
+      progress: arguments.progress
+    }
+  end
+
+  defp validate!(given) do
+    schema = [
+      topology: {nil, "the name of a topology", &is_atom/1},
+      child: {nil, "a keyword list", &(&1 == nil or Keyword.keyword?(&1))},
+      config: {[], "a keyword list", &Keyword.keyword?/1},
+      seconds: {nil, "an integer from 1 to 3600", &(&1 == nil or &1 in 1..3_600)},
+      probe: {true, "true or false", &is_boolean/1},
+      to: {nil, "a host, as a string", &(&1 == nil or (is_binary(&1) and String.valid?(&1)))},
+      answer: {false, "true or false", &is_boolean/1},
+      progress: {&Function.identity/1, "a function with one argument", &is_function(&1, 1)}
+    ]
+
+    Arguments.validate!(given, schema, "the doctor")
+  end
+
+  # A config that isn't a keyword list is left for `Options.validate!/2` to refuse.
+  defp override(config, overrides) do
+    if Keyword.keyword?(config), do: Keyword.merge(config, overrides), else: config
+  end
+
+  defp running_with(%{entry: nil}, _options), do: nil
+
+  # With other options, the doctor would hear other nodes than the running topology does.
+  defp running_with(topology, options) do
+    if options == Options.validate!(topology.config, topology.name), do: topology.entry
+  end
+
+  defp default_seconds(_options, true = _answer?), do: 60
+
+  defp default_seconds(options, false = _answer?) do
+    one_interval = div(options.heartbeat_interval, 1_000) + 1
+    one_interval |> max(6) |> min(60)
+  end
+
+  ## Choosing the topology
+
+  defp topologies(nil = _child),
+    do: Enum.uniq_by(running_topologies() ++ configured_topologies(), & &1.name)
+
+  defp topologies(child) do
+    {name, spec} = Child.topology(child)
+    [%{name: name, config: spec[:config], entry: nil}]
+  end
+
+  # An entry has no secret, but the strategy's supervisor still has the whole config.
+  defp running_topologies do
+    Enum.flat_map(Directory.all(), fn entry ->
+      case Directory.child(entry) do
+        {_supervisor, %{start: {_module, _function, [[%State{config: config}]]}}} ->
+          [%{name: entry.topology, config: config, entry: entry}]
+
+        _unsupervised ->
+          []
+      end
+    end)
+  end
+
+  defp configured_topologies do
+    configured = Application.get_env(:libcluster, :topologies) || []
+
+    for {name, spec} <- configured, spec[:strategy] == NativeGossip.Strategy do
+      %{name: name, config: spec[:config] || [], entry: nil}
+    end
+  end
+
+  defp choose!([], nil), do: %{name: :no_topology, config: [], entry: nil}
+  defp choose!([only], nil), do: only
+  defp choose!(several, nil), do: raise(ArgumentError, "choose a topology. #{known(several)}")
+
+  defp choose!(topologies, name) do
+    case Enum.find(topologies, &(&1.name == name)) do
+      nil -> raise ArgumentError, "unknown topology #{inspect(name)}. #{known(topologies)}"
+      topology -> topology
+    end
+  end
+
+  defp known(topologies),
+    do: "Running or configured: #{Words.list(topologies, &inspect(&1.name))}"
+end

@@ -1,0 +1,59 @@
+defmodule NativeGossip.Topology.Turns do
+  @moduledoc false
+  # Shares the dirty IO schedulers among the loops of a VM. Files and code loading need them too, so loops use at most half.
+  # If there are more loops than that, they serve in groups that take turns. The clock says whose turn it is, so the loops
+  # needn't talk to each other.
+
+  alias NativeGossip.Native
+  alias NativeGossip.Topology.{Directory, Entry, Event}
+
+  @turn_ms 50
+
+  @type turn :: {:serve | :wait, ms :: pos_integer}
+
+  @doc "Whether the loop of a topology may serve now, and for how long."
+  @spec next(Entry.t()) :: turn | :unlimited
+  def next(entry) do
+    loops = Native.loops()
+
+    if loops > at_once() do
+      position = Enum.find_index(Directory.all(), &(&1.table == entry.table)) || 0
+      turn(position, loops, at_once(), System.monotonic_time(:millisecond))
+    else
+      :unlimited
+    end
+  end
+
+  @doc """
+  The turn of the loop at this position among all `loops`, at a time in ms.
+
+      iex> for position <- [0, 1, 4], do: NativeGossip.Topology.Turns.turn(position, 5, 2, 110)
+      [wait: 40, wait: 40, serve: 40]
+  """
+  @spec turn(position :: integer, loops :: pos_integer, at_once :: pos_integer, now :: integer) ::
+          turn
+  def turn(position, loops, at_once, now) do
+    groups = div(loops + at_once - 1, at_once)
+    own_group = div(position, at_once)
+    turns_so_far = Integer.floor_div(now, @turn_ms)
+    rest_of_turn = @turn_ms - Integer.mod(now, @turn_ms)
+
+    case Integer.mod(own_group - turns_so_far, groups) do
+      0 -> {:serve, rest_of_turn}
+      turns_ahead -> {:wait, rest_of_turn + (turns_ahead - 1) * @turn_ms}
+    end
+  end
+
+  @doc "An event if there are so many loops that they take turns."
+  @spec crowding_events() :: [Event.t()]
+  def crowding_events do
+    loops = Native.loops()
+
+    if loops > at_once(),
+      do: [{:schedulers_crowded, %{loops: loops, schedulers: schedulers()}}],
+      else: []
+  end
+
+  defp at_once, do: max(1, div(schedulers(), 2))
+  defp schedulers, do: :erlang.system_info(:dirty_io_schedulers)
+end
