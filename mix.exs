@@ -35,8 +35,7 @@ defmodule NativeGossip.MixProject do
     ]
   end
 
-  # The benchmarks use the tests' reference peer and networks.
-  defp elixirc_paths(:dev), do: ["lib", "dev", "test/support"]
+  defp elixirc_paths(:dev), do: ["lib", "dev"]
   defp elixirc_paths(:test), do: ["lib", "dev/support", "dev/bench", "test/support"]
   defp elixirc_paths(_), do: ["lib"]
 

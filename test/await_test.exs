@@ -2,8 +2,7 @@ defmodule NativeGossip.AwaitTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.Await
-  alias NativeGossip.Dev.{Beam, Epmd, FreePort, Inside}
-  alias NativeGossip.Test.Lan
+  alias NativeGossip.Dev.{Beam, Epmd, FreePort, Inside, Lan}
 
   test "an application starts once its cluster is there, or after the timeout" do
     epmd = Epmd.start_link(address: "127.0.0.1")

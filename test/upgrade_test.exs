@@ -7,7 +7,8 @@ defmodule NativeGossip.UpgradeTest do
 
   alias NativeGossip.Dev.{Await, Beam, Encounters, Epmd, FreePort, Inside, Mesh}
   alias NativeGossip.{Events, Native}
-  alias NativeGossip.Test.{Lan, Topology}
+  alias NativeGossip.Dev.Lan
+  alias NativeGossip.Test.Topology
 
   @moduletag :tmp_dir
 

@@ -1,12 +1,9 @@
 defmodule NativeGossip.Bench do
   @moduledoc """
   What `bin/bench` runs: the list of all benchmarks, and what they are called with.
-
-  A benchmark is a module that says what it is (`c:about/0`) and returns tables (`c:run/1`). Each figure in them is
-  compared with something that was measured in the same run.
   """
   alias NativeGossip.Bench
-  alias NativeGossip.Bench.{Plots, Table}
+  alias NativeGossip.Bench.{Benchmark, Plots, Table}
 
   @benchmarks [
     Bench.Recovery,
@@ -17,28 +14,6 @@ defmodule NativeGossip.Bench do
     Bench.Flood,
     Bench.Discovery
   ]
-
-  @typedoc """
-  An argument is a positive integer. One whose default is a list takes all numbers that are left.
-
-  `examples` are the programs in `native/*/examples` that it needs. One that needs `root` is left out of a run of
-  all where it has not got it.
-  """
-  @type about :: %{
-          :name => String.t(),
-          :text => String.t(),
-          :arguments => [{atom, pos_integer | [pos_integer]}],
-          :examples => [String.t()],
-          optional(:root) => true
-        }
-
-  @type arguments :: %{atom => pos_integer | [pos_integer]}
-
-  @doc "What it is called, what it measures in one sentence, and its arguments with their defaults."
-  @callback about :: about
-
-  @doc "Measures. What it says meanwhile goes through `progress/1`."
-  @callback run(arguments) :: Table.t() | [Table.t()]
 
   @doc "All benchmarks, in the order in which they run."
   @dialyzer {:no_underspecs, all: 0}
@@ -71,7 +46,10 @@ defmodule NativeGossip.Bench do
 
   @doc "What a command line asks for."
   @spec parse([String.t()]) ::
-          :help | :plots | {:run, [{module, arguments}], write? :: boolean} | {:wrong, String.t()}
+          :help
+          | :plots
+          | {:run, [{module, Benchmark.arguments()}], write? :: boolean}
+          | {:wrong, String.t()}
   def parse(argv) do
     {flags, words} = Enum.split_with(argv, &String.starts_with?(&1, "-"))
 
@@ -99,7 +77,7 @@ defmodule NativeGossip.Bench do
 
   defp may_run?(module) do
     may? = not Map.has_key?(module.about(), :root) or System.cmd("id", ["-u"]) == {"0\n", 0}
-    unless may?, do: progress("#{module.about().name} is left out: it needs root")
+    unless may?, do: Benchmark.progress("#{module.about().name} is left out: it needs root")
     may?
   end
 
@@ -156,20 +134,12 @@ defmodule NativeGossip.Bench do
   defp argument(key, default), do: " [#{String.upcase("#{key}")} (#{default})]"
 
   @doc "The command that runs a benchmark with these arguments."
-  @spec command(about, arguments) :: String.t()
+  @spec command(Benchmark.about(), Benchmark.arguments()) :: String.t()
   def command(about, arguments) do
     numbers = for {key, _} <- about.arguments, do: arguments |> Map.fetch!(key) |> List.wrap()
-    path = if stock?(), do: ["LIBCLUSTER_PATH=../libcluster"], else: []
+    path = if Benchmark.stock?(), do: ["LIBCLUSTER_PATH=../libcluster"], else: []
     Enum.join(path ++ ["bin/bench", about.name | List.flatten(numbers)], " ")
   end
-
-  @doc "True where the stock strategy is there: with `LIBCLUSTER_PATH`, or libcluster from Hex."
-  @spec stock? :: boolean
-  def stock?, do: Code.ensure_loaded?(Cluster.Strategy.Gossip)
-
-  @doc "Tells whoever waits what is being measured."
-  @spec progress(String.t()) :: :ok
-  def progress(text), do: IO.puts(:stderr, "bin/bench: #{text}")
 
   defp build(examples) do
     chosen = examples |> Enum.uniq() |> Enum.flat_map(&["--example", &1])
@@ -181,7 +151,7 @@ defmodule NativeGossip.Bench do
 
   defp measure(module, arguments, write?) do
     about = module.about()
-    progress(about.name)
+    Benchmark.progress(about.name)
 
     for table <- arguments |> module.run() |> List.wrap() do
       table = %{table | command: command(about, arguments)}

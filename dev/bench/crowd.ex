@@ -3,8 +3,7 @@ defmodule NativeGossip.Bench.Crowd do
   Many nodes on this machine, each a BEAM of its own with all code loaded and one scheduler.
   """
   alias NativeGossip.Bench.Member
-  alias NativeGossip.Dev.{Beam, OsProcess}
-  alias NativeGossip.Test.{Lan, Network}
+  alias NativeGossip.Dev.{Beam, Lan, Network, OsProcess}
 
   # Small: there may be many, and they share the cores of this machine.
   @arguments ~w(+S 1:1 +SDcpu 1:1 +SDio 2 +A 1)

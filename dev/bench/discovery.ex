@@ -7,7 +7,7 @@ defmodule NativeGossip.Bench.Discovery do
   newcomer hears the others counts where they do not hear it. `native/core/examples/storm.rs` has the nodes, of which
   what paces them is real.
   """
-  @behaviour NativeGossip.Bench
+  @behaviour NativeGossip.Bench.Benchmark
 
   alias NativeGossip.Bench.Table
 

@@ -7,9 +7,9 @@ defmodule NativeGossip.Bench.Flood do
   under a name of its own and with the same options. What the node's loop takes of a core is measured over all of that
   time.
   """
-  @behaviour NativeGossip.Bench
+  @behaviour NativeGossip.Bench.Benchmark
 
-  alias NativeGossip.Bench.{Probe, Table}
+  alias NativeGossip.Bench.{Benchmark, Probe, Table}
   alias NativeGossip.Dev.{Beam, Epmd, Inside, OsProcess}
 
   @host "127.0.0.1"
@@ -51,7 +51,7 @@ defmodule NativeGossip.Bench.Flood do
 
     seen =
       for limit <- limits, {name, kind, secret} <- @floods do
-        NativeGossip.Bench.progress("#{name}, receive_limit #{limit}")
+        Benchmark.progress("#{name}, receive_limit #{limit}")
         {name, measure(epmd, kind, newcomers, secret: secret, receive_limit: limit)}
       end
 

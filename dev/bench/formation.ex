@@ -9,12 +9,10 @@ defmodule NativeGossip.Bench.Formation do
 
   The strategies take turns, so that what else the machine does falls on both.
   """
-  @behaviour NativeGossip.Bench
+  @behaviour NativeGossip.Bench.Benchmark
 
-  alias NativeGossip.Bench
-  alias NativeGossip.Bench.{Crowd, Member, Table}
-  alias NativeGossip.Dev.{Beam, Encounters, Mesh}
-  alias NativeGossip.Test.{Lan, Network}
+  alias NativeGossip.Bench.{Benchmark, Crowd, Member, Table}
+  alias NativeGossip.Dev.{Beam, Encounters, Lan, Mesh, Network}
 
   @secret "of a benchmark, and of nothing else"
   @runs 3
@@ -47,13 +45,15 @@ defmodule NativeGossip.Bench.Formation do
       columns: [nodes: "nodes", ours: "this strategy", stock: "stock strategy"],
       rows: rows,
       note:
-        unless(Bench.stock?(), do: "The stock strategy is measured where LIBCLUSTER_PATH is set.")
+        unless(Benchmark.stock?(),
+          do: "The stock strategy is measured where LIBCLUSTER_PATH is set."
+        )
     }
   end
 
   defp ways do
     config = [secret: @secret]
-    stock = if Bench.stock?(), do: [stock: Cluster.Strategy.Gossip], else: []
+    stock = if Benchmark.stock?(), do: [stock: Cluster.Strategy.Gossip], else: []
 
     for {key, strategy} <- [ours: NativeGossip.Strategy] ++ stock,
         do: {key, [lan: [strategy: strategy, config: config]]}
@@ -63,7 +63,7 @@ defmodule NativeGossip.Bench.Formation do
     if Crowd.room?(count) do
       times =
         for run <- 1..@runs, {key, topologies} <- ways do
-          Bench.progress("#{count} nodes, run #{run}, #{key}")
+          Benchmark.progress("#{count} nodes, run #{run}, #{key}")
           {key, form(Crowd.boot(Enum.take(hosts, count)), topologies)}
         end
 

@@ -6,10 +6,9 @@ defmodule NativeGossip.Bench.Heartbeats do
   Beside it stands a program that does nothing but receive, packet by packet. All of them take turns within a round, so
   that what else the machine does falls on all. What a VM does without heartbeats is taken off.
   """
-  @behaviour NativeGossip.Bench
+  @behaviour NativeGossip.Bench.Benchmark
 
-  alias NativeGossip.Bench
-  alias NativeGossip.Bench.{Listener, Table}
+  alias NativeGossip.Bench.{Benchmark, Listener, Table}
 
   @rounds 3
 
@@ -32,7 +31,7 @@ defmodule NativeGossip.Bench.Heartbeats do
   # What a column measures: who listens, and to what.
   defp columns do
     [recvfrom: {:recvfrom, :signed}, sealed: {:ours, :sealed}, signed: {:ours, :signed}] ++
-      if(Bench.stock?(), do: [stock: {:stock, :sealed}], else: [])
+      if(Benchmark.stock?(), do: [stock: {:stock, :sealed}], else: [])
   end
 
   @impl true
@@ -48,7 +47,7 @@ defmodule NativeGossip.Bench.Heartbeats do
   defp row(columns, listeners, {per_second, at_once}, seconds) do
     rounds =
       for round <- 1..@rounds do
-        Bench.progress("#{per_second} a second, round #{round} of #{@rounds}")
+        Benchmark.progress("#{per_second} a second, round #{round} of #{@rounds}")
         idle = listeners |> Map.values() |> Listener.idle(seconds)
 
         Map.new(columns, fn {column, {kind, form}} ->

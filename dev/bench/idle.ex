@@ -7,7 +7,7 @@ defmodule NativeGossip.Bench.Idle do
   that many nodes send. The measured nodes run side by side, each with its own heartbeats: with no strategy, with
   this one, with the stock one. They have a secret. All other options are the defaults, but for ports and addresses.
   """
-  @behaviour NativeGossip.Bench
+  @behaviour NativeGossip.Bench.Benchmark
 
   alias NativeGossip.Bench.{Sender, Settled, Table}
   alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, OsProcess}

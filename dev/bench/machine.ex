@@ -2,7 +2,7 @@ defmodule NativeGossip.Bench.Machine do
   @moduledoc """
   On what something was measured, without which no figure means anything.
   """
-  alias NativeGossip.Bench
+  alias NativeGossip.Bench.Benchmark
 
   @type facts :: %{
           date: String.t(),
@@ -42,7 +42,7 @@ defmodule NativeGossip.Bench.Machine do
 
   # A stand-in is nobody's libcluster.
   defp libcluster do
-    if Bench.stock?() do
+    if Benchmark.stock?() do
       _ = Application.load(:libcluster)
       to_string(Application.spec(:libcluster, :vsn))
     end

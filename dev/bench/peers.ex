@@ -4,10 +4,9 @@ defmodule NativeGossip.Bench.Peers do
 
   All clusters are there at the same time and take turns within a round.
   """
-  @behaviour NativeGossip.Bench
+  @behaviour NativeGossip.Bench.Benchmark
 
-  alias NativeGossip.Bench
-  alias NativeGossip.Bench.{Listener, Table}
+  alias NativeGossip.Bench.{Benchmark, Listener, Table}
 
   @rounds 3
   @sending %{recvfrom: {20_000, 64}, ours: {20_000, 64}, stock: {500, 64}}
@@ -27,11 +26,11 @@ defmodule NativeGossip.Bench.Peers do
 
   @impl true
   def run(%{peers: sizes}) do
-    kinds = [:recvfrom, :ours] ++ if(Bench.stock?(), do: [:stock], else: [])
+    kinds = [:recvfrom, :ours] ++ if(Benchmark.stock?(), do: [:stock], else: [])
 
     listeners =
       for size <- sizes, kind <- kinds do
-        Bench.progress("#{kind} gets to know #{size} peers")
+        Benchmark.progress("#{kind} gets to know #{size} peers")
         Listener.start(kind, size)
       end
 
@@ -41,7 +40,7 @@ defmodule NativeGossip.Bench.Peers do
   end
 
   defp round(listeners, round) do
-    Bench.progress("round #{round} of #{@rounds}")
+    Benchmark.progress("round #{round} of #{@rounds}")
     idle = Listener.idle(listeners, @seconds)
 
     Map.new(listeners, fn %{kind: kind, peers: peers} = listener ->

@@ -6,13 +6,11 @@ defmodule NativeGossip.Bench.Recovery do
   does in production. Only where an event has to outlast the ticks is `net_ticktime` shorter. A cluster is whole when all
   its nodes answer each other, and list no other node. The clusters mostly wait, so all of them run side by side.
   """
-  @behaviour NativeGossip.Bench
+  @behaviour NativeGossip.Bench.Benchmark
 
-  alias NativeGossip.Bench
-  alias NativeGossip.Bench.{Crowd, Table}
-  alias NativeGossip.Dev.{Beam, Encounters, Inside, Mesh}
-  alias NativeGossip.Test.{Lan, Network}
-  alias NativeGossip.Test.Network.{Filter, Host, Interface}
+  alias NativeGossip.Bench.{Benchmark, Crowd, Table}
+  alias NativeGossip.Dev.{Beam, Encounters, Inside, Lan, Mesh, Network}
+  alias NativeGossip.Dev.Network.{Filter, Host, Interface}
 
   @events [
     reset: "one connection breaks",
@@ -36,17 +34,17 @@ defmodule NativeGossip.Bench.Recovery do
   @longest_ms 300_000
 
   @impl true
-  @spec about() :: Bench.about()
+  @spec about() :: Benchmark.about()
   def about do
     text = "how long a cluster is split after everyday events (needs root)"
     %{name: "recovery", text: text, arguments: [rounds: 7], examples: [], root: true}
   end
 
   @impl true
-  @spec run(Bench.arguments()) :: Table.t()
+  @spec run(Benchmark.arguments()) :: Table.t()
   def run(%{rounds: rounds}) do
     sides =
-      [ours: NativeGossip.Strategy] ++ if(Bench.stock?(), do: [stock: Lan.stock()], else: [])
+      [ours: NativeGossip.Strategy] ++ if(Benchmark.stock?(), do: [stock: Lan.stock()], else: [])
 
     rows =
       side_by_side(@events, fn {event, title} ->

@@ -6,7 +6,7 @@ defmodule NativeGossip.Bench.Settled do
   This strategy is told so by the messages that `:net_kernel` sends, so that `connect` and `list_nodes` are the
   defaults. The stock strategy asks `list_nodes` at each heartbeat, and is answered with the names.
   """
-  alias NativeGossip.Bench.Sender
+  alias NativeGossip.Bench.{Benchmark, Sender}
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
 
   @host "127.0.0.1"
@@ -26,7 +26,7 @@ defmodule NativeGossip.Bench.Settled do
 
   @doc "The ways to be in a cluster that can be measured here: by no strategy, by ours, by the stock one."
   @spec ways :: [way, ...]
-  def ways, do: [:none, :ours] ++ if(NativeGossip.Bench.stock?(), do: [:stock], else: [])
+  def ways, do: [:none, :ours] ++ if(Benchmark.stock?(), do: [:stock], else: [])
 
   @doc "What a table calls them."
   @spec title(way) :: String.t()

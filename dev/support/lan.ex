@@ -1,15 +1,14 @@
-defmodule NativeGossip.Test.Lan do
+defmodule NativeGossip.Dev.Lan do
   @moduledoc """
   Hosts on one network, each with its address, its epmd and BEAM nodes of its own.
 
   The nodes have Erlang's default settings. A test that has to prove who dialled passes `connect_all: false`.
   """
-  alias NativeGossip.Dev.{Await, Beam, Encounters, Epmd, Inside}
-  alias NativeGossip.Test.{Network, Requirement}
+  alias NativeGossip.Dev.{Await, Beam, Encounters, Epmd, Inside, Network}
 
   @epmd_port 4369
 
-  @doc "A host with its epmd; options as in `NativeGossip.Test.Network.add_host/3`."
+  @doc "A host with its epmd; options as in `NativeGossip.Dev.Network.add_host/3`."
   @spec host(GenServer.server(), 1..254, keyword) :: Network.Host.t()
   def host(network, number, options \\ []) do
     host = Network.add_host(network, number, options)
@@ -113,7 +112,7 @@ defmodule NativeGossip.Test.Lan do
   @doc "The stock strategy where it is there; else ours, which sends the same packets without a secret."
   @spec stock_or_ours :: module
   def stock_or_ours,
-    do: if(Requirement.real_libcluster(), do: NativeGossip.Strategy, else: stock())
+    do: if(Code.ensure_loaded?(stock()), do: stock(), else: NativeGossip.Strategy)
 
   @doc "Runs the doctor in the node."
   @spec doctor(Beam.t(), keyword) :: NativeGossip.Doctor.Report.t()

@@ -1,18 +1,18 @@
-defmodule NativeGossip.Test.Network do
+defmodule NativeGossip.Dev.Network do
   @moduledoc """
   A network of hosts on this machine: a namespace each, with interfaces on one or two LANs.
 
   A LAN is a bridge, and the bridges have a namespace of their own, the switch: nothing is made in the
   machine's, and nothing sent can leave through it. What becomes of a host's interfaces is done by
-  `NativeGossip.Test.Network.Interface`, what is lost on the way by
-  `NativeGossip.Test.Network.Filter`.
+  `NativeGossip.Dev.Network.Interface`, what is lost on the way by
+  `NativeGossip.Dev.Network.Filter`.
 
   `stop/1` says what was left running inside, which a test must assert to be nothing.
   """
   use GenServer
 
   alias NativeGossip.Dev.{Await, Namespace, OsProcess}
-  alias NativeGossip.Test.Network.{Host, Interface}
+  alias NativeGossip.Dev.Network.{Host, Interface}
 
   @end_ms 20_000
 
@@ -23,7 +23,7 @@ defmodule NativeGossip.Test.Network do
   Adds a host with an interface, that is up and has an address, on each of its LANs.
 
   Options: `:lans` (`[0]`, so its address is 10.77.0.NUMBER); `:family` (`:inet`); `:address` and
-  `:up`, as in `NativeGossip.Test.Network.Interface.plug/3`.
+  `:up`, as in `NativeGossip.Dev.Network.Interface.plug/3`.
   """
   @spec add_host(GenServer.server(), 1..254, keyword) :: Host.t()
   def add_host(network, number, options \\ []) do

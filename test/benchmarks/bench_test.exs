@@ -2,7 +2,7 @@ defmodule NativeGossip.BenchTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.Bench
-  alias NativeGossip.Bench.{Machine, Table}
+  alias NativeGossip.Bench.{Benchmark, Machine, Table}
 
   @table %Table{
     name: "test",
@@ -120,6 +120,6 @@ defmodule NativeGossip.BenchTest do
   end
 
   test "a stand-in is nobody's libcluster" do
-    assert Machine.facts().libcluster != nil == Bench.stock?()
+    assert Machine.facts().libcluster != nil == Benchmark.stock?()
   end
 end

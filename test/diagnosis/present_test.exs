@@ -2,9 +2,8 @@ defmodule NativeGossip.Diagnosis.PresentTest do
   @moduledoc "Findings follow the present, and show their evidence."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
-  alias NativeGossip.Dev.{Await, Beam, Inside, Mesh, Namespace}
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.Filter
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.Network.Filter
 
   @secret [secret: "the secret of this test"]
 

@@ -2,8 +2,8 @@ defmodule Mix.Tasks.NativeGossip.ChildrenTest do
   @moduledoc "Both tasks beside a healthy cluster of the README's children, with default names that no DNS knows."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.Mesh
-  alias NativeGossip.Test.{Build, Lan}
+  alias NativeGossip.Dev.{Lan, Mesh}
+  alias NativeGossip.Test.Build
 
   @moduletag :tmp_dir
 

@@ -2,9 +2,9 @@ defmodule NativeGossip.Network.AdviceTest do
   @moduledoc "Advice names the missing piece, and doesn't contradict what the node knows."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
-  alias NativeGossip.Test.{Lan, Load}
-  alias NativeGossip.Test.Network.Filter
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.Load
 
   @group [multicast_addr: "ff02::4747"]
 

@@ -2,9 +2,9 @@ defmodule NativeGossip.Network.AsErlangTest do
   @moduledoc "With `resolve`, the first dial succeeds wherever Erlang's own would."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Beam, Mesh}
-  alias NativeGossip.Test.{Lan, Topology}
-  alias NativeGossip.Test.Network.Filter
+  alias NativeGossip.Dev.{Beam, Lan, Mesh}
+  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.Topology
 
   defp beam(host, name, port) do
     ports = ~w(-kernel inet_dist_listen_min #{port} inet_dist_listen_max #{port})

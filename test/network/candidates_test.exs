@@ -2,9 +2,8 @@ defmodule NativeGossip.Network.CandidatesTest do
   @moduledoc "Where a peer is dialled if its name and its heartbeats disagree. Only host 1 can dial."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.{Filter, Host}
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.Network.{Filter, Host}
 
   @moduletag :tmp_dir
   @same_port ~w(-kernel inet_dist_listen_min 9100 inet_dist_listen_max 9100)

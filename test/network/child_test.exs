@@ -2,8 +2,7 @@ defmodule NativeGossip.ChildTest do
   @moduledoc "The child of the README, and the page that shows its cluster."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Inside, Mesh}
-  alias NativeGossip.Test.Lan
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
 
   @secret [env: [{"GOSSIP_SECRET", "the secret of this test"}]]
 

@@ -5,8 +5,8 @@ defmodule NativeGossip.Network.ClocksTest do
   """
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.faketime()
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh}
-  alias NativeGossip.Test.{Clock, Lan}
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
+  alias NativeGossip.Test.Clock
 
   @moduletag :tmp_dir
 

@@ -4,8 +4,8 @@ defmodule NativeGossip.Network.DoctorTest do
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Mesh, Namespace}
   alias NativeGossip.Doctor.Report
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.{Filter, Interface}
+  alias NativeGossip.Dev.Lan
+  alias NativeGossip.Dev.Network.{Filter, Interface}
 
   @udp 45_892
   @secret "the secret of this test"

@@ -2,9 +2,9 @@ defmodule NativeGossip.Network.DownAfterTest do
   @moduledoc "The option `down_after`, with ticks that never time out."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace, Patience}
-  alias NativeGossip.Test.{Lan, Load, Network}
-  alias NativeGossip.Test.Network.Filter
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace, Network, Patience}
+  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.Load
 
   @no_ticks ~w(-kernel net_ticktime 3600)
 

@@ -2,9 +2,8 @@ defmodule NativeGossip.Network.EverydayTest do
   @moduledoc "Four nodes with Erlang's defaults and ours."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Inside, Mesh, Namespace}
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.Interface
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.Network.Interface
 
   @config [secret: "the secret of this test", heartbeat_interval: 5_000]
 

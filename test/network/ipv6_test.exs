@@ -5,8 +5,7 @@ defmodule NativeGossip.Network.IPv6Test do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Mesh, OsProcess}
-  alias NativeGossip.Test.Lan
+  alias NativeGossip.Dev.{Await, Lan, Mesh, OsProcess}
 
   @group {0xFF02, 0, 0, 0, 0, 0, 1, 0x32}
 

@@ -5,9 +5,8 @@ defmodule NativeGossip.Network.LateInterfaceTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Inside, Mesh}
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.Interface
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
+  alias NativeGossip.Dev.Network.Interface
 
   # In ms. None is due in this test: what connects is a heartbeat that the new interface brought forward.
   @interval 3_600_000

@@ -5,8 +5,7 @@ defmodule NativeGossip.Network.LateNameTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh}
-  alias NativeGossip.Test.Lan
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
 
   test "a node without a name is silent and after a while says so once; it joins when it gets one",
        %{network: network} do

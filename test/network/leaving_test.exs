@@ -1,8 +1,7 @@
 defmodule NativeGossip.Network.LeavingTest do
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Inside, Mesh}
-  alias NativeGossip.Test.{Lan, Network}
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Network}
 
   for config <- [[], [secret: "the secret of this test"]] do
     test "the log says once why a node is gone, with #{inspect(config)}", %{network: network} do

@@ -5,10 +5,10 @@ defmodule NativeGossip.Network.LostMembershipTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh, OsProcess}
-  alias NativeGossip.Test.{Lan, Requirement}
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, OsProcess}
+  alias NativeGossip.Dev.Network.{Filter, Interface}
+  alias NativeGossip.Test.Requirement
   alias NativeGossip.Test.Faults.Membership
-  alias NativeGossip.Test.Network.{Filter, Interface}
 
   @port 45892
   @group {233, 252, 1, 32}

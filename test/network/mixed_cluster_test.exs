@@ -5,8 +5,7 @@ defmodule NativeGossip.Network.MixedClusterTest do
   use NativeGossip.Test.LanCase,
     skip: NativeGossip.Test.Requirement.real_libcluster()
 
-  alias NativeGossip.Dev.{Await, Mesh}
-  alias NativeGossip.Test.Lan
+  alias NativeGossip.Dev.{Await, Lan, Mesh}
 
   @moduletag :real_libcluster
 

@@ -5,8 +5,8 @@ defmodule NativeGossip.Network.MulticastTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Mesh, OsProcess}
-  alias NativeGossip.Test.{Lan, Requirement}
+  alias NativeGossip.Dev.{Await, Lan, Mesh, OsProcess}
+  alias NativeGossip.Test.Requirement
 
   @group {233, 252, 1, 32}
 

@@ -2,9 +2,8 @@ defmodule NativeGossip.Network.NewAddressTest do
   @moduledoc "A host gets a new address. Erlang's ticks would take a minute to notice, which no test here waits for."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.Interface
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.Network.Interface
 
   @no_ticks ~w(-kernel net_ticktime 3600)
 

@@ -4,7 +4,7 @@ defmodule NativeGossip.Network.OneAnswer do
 
   alias NativeGossip.Dev.{Await, Beam}
   alias NativeGossip.{Doctor, Finding}
-  alias NativeGossip.Test.Lan
+  alias NativeGossip.Dev.Lan
 
   def assert_one_answer(beam, code) do
     logged = fn -> Enum.find(Lan.lines(beam), &String.starts_with?(&1, "[#{code}] ")) end
@@ -26,9 +26,9 @@ defmodule NativeGossip.Network.OneAnswerTest do
 
   import NativeGossip.Network.OneAnswer
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh}
-  alias NativeGossip.Test.{Clock, Lan, Requirement}
-  alias NativeGossip.Test.Network.Filter
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
+  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.{Clock, Requirement}
 
   @secret "the secret of this test"
 
@@ -95,9 +95,8 @@ defmodule NativeGossip.Network.OneSlowAnswerTest do
 
   import NativeGossip.Network.OneAnswer
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh}
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.Filter
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
+  alias NativeGossip.Dev.Network.Filter
 
   test "an epmd that doesn't answer", %{network: network} do
     hosts = Enum.map(1..2, &Lan.host(network, &1))
@@ -139,9 +138,8 @@ end
 defmodule NativeGossip.Network.OnePairTest do
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
-  alias NativeGossip.Dev.Await
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.Filter
+  alias NativeGossip.Dev.{Await, Lan}
+  alias NativeGossip.Dev.Network.Filter
 
   # In each round, `global` may cut only one of the pair. The other nodes lose a connection every time.
   test "if two nodes don't even hear each other, the others name that pair, once", context do

@@ -2,9 +2,9 @@ defmodule NativeGossip.Network.OneSeedTest do
   @moduledoc "Only unicast passes, and all nodes have the same seed. There is no DNS, and epmd's port is closed."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh}
-  alias NativeGossip.Test.{Lan, Load}
-  alias NativeGossip.Test.Network.Filter
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
+  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.Load
 
   defp start(host),
     do: host |> Lan.room() |> Lan.child(seeds: ["10.77.0.1"], broadcast_fallback: false)

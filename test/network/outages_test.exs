@@ -2,9 +2,8 @@ defmodule NativeGossip.Network.OutagesTest do
   @moduledoc "Real connections are made despite losses, and again after they break."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
-  alias NativeGossip.Dev.{Beam, Mesh}
-  alias NativeGossip.Test.{Lan, Network}
-  alias NativeGossip.Test.Network.Filter
+  alias NativeGossip.Dev.{Beam, Lan, Mesh, Network}
+  alias NativeGossip.Dev.Network.Filter
 
   @default [heartbeat_interval: 5_000]
 

@@ -2,9 +2,8 @@ defmodule NativeGossip.Network.PathsTest do
   @moduledoc "The child finds its peers on every network that it shares with them, with default names and no DNS."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.{Filter, Interface}
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.Network.{Filter, Interface}
 
   @quick [heartbeat_interval: 200]
 

@@ -2,8 +2,7 @@ defmodule NativeGossip.Network.ReachTest do
   @moduledoc "Discovery reaches as far as the config and the routes say, and no further."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
-  alias NativeGossip.Test.Lan
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
 
   setup %{network: network} do
     [here, there] = Enum.map(1..2, &Lan.host(network, &1))

@@ -5,9 +5,8 @@ defmodule NativeGossip.Network.ReplacedInterfaceTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Mesh}
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.Interface
+  alias NativeGossip.Dev.{Await, Lan, Mesh}
+  alias NativeGossip.Dev.Network.Interface
 
   for {what, address, away} <- [
         {"its address", true, 10},

@@ -2,9 +2,8 @@ defmodule NativeGossip.Network.ResolveTest do
   @moduledoc "Nodes whose host names no DNS knows."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh, Namespace}
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.Filter
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.Network.Filter
 
   @config [secret: "the secret of this test", authentication: :required, resolve: true]
   @flag Lan.resolve_flag()

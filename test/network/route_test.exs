@@ -5,9 +5,8 @@ defmodule NativeGossip.Network.RouteTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Mesh, Namespace}
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.Interface
+  alias NativeGossip.Dev.{Await, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.Network.Interface
 
   setup %{network: network} do
     hosts = [host | _] = Enum.map(1..2, &Lan.host(network, &1))

@@ -7,8 +7,8 @@ defmodule NativeGossip.Network.SeedsTest do
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Mesh, Namespace}
   alias NativeGossip.Topology.Seeds
-  alias NativeGossip.Test.Lan
-  alias NativeGossip.Test.Network.{Filter, Host}
+  alias NativeGossip.Dev.Lan
+  alias NativeGossip.Dev.Network.{Filter, Host}
 
   setup %{network: network} do
     hosts = Enum.map(1..3, &Lan.host(network, &1))

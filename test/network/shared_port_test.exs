@@ -5,8 +5,7 @@ defmodule NativeGossip.Network.SharedPortTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Inside, Mesh, OsProcess}
-  alias NativeGossip.Test.Lan
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, OsProcess}
 
   @port 45892
 

@@ -8,8 +8,8 @@ defmodule NativeGossip.Network.TrustRoadTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Encounters, Mesh}
-  alias NativeGossip.Test.{Lan, Witness}
+  alias NativeGossip.Dev.{Await, Beam, Encounters, Lan, Mesh}
+  alias NativeGossip.Test.Witness
 
   @secret "a secret for the whole road"
   @old "the old secret of three nodes"

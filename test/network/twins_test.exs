@@ -2,8 +2,7 @@ defmodule NativeGossip.Network.TwinsTest do
   @moduledoc "A deploy starts a node with the name of one that still runs."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Mesh}
-  alias NativeGossip.Test.Lan
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
 
   setup %{network: network} do
     [old | others] =

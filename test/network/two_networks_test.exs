@@ -5,9 +5,9 @@ defmodule NativeGossip.Network.TwoNetworksTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Mesh}
-  alias NativeGossip.Test.{Lan, Requirement}
-  alias NativeGossip.Test.Network.Interface
+  alias NativeGossip.Dev.{Await, Lan, Mesh}
+  alias NativeGossip.Dev.Network.Interface
+  alias NativeGossip.Test.Requirement
 
   # n1 is on both LANs, n2 on the first and n3 on the second.
   setup %{network: network} = context do

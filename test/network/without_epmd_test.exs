@@ -2,9 +2,9 @@ defmodule NativeGossip.Network.WithoutEpmdTest do
   @moduledoc "Nodes with default names on hosts that have no DNS, and whose firewalls drop epmd's port."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Beam, Mesh}
-  alias NativeGossip.Test.{Lan, Tls}
-  alias NativeGossip.Test.Network.Filter
+  alias NativeGossip.Dev.{Beam, Lan, Mesh}
+  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.Tls
 
   defp host(network, number, options \\ []) do
     host = Lan.host(network, number, options)

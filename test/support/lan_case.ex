@@ -4,7 +4,7 @@ defmodule NativeGossip.Test.LanCase do
 
       use NativeGossip.Test.LanCase
 
-  Each test is given `%{network: network}`; see `NativeGossip.Test.Lan`. It is skipped, with the
+  Each test is given `%{network: network}`; see `NativeGossip.Dev.Lan`. It is skipped, with the
   reason, where namespaces cannot be made, or where the option `:skip` holds a reason.
 
   Networks share nothing and most of a test is waiting, so all of these tests run concurrently.
@@ -17,8 +17,8 @@ defmodule NativeGossip.Test.LanCase do
       @moduletag skip: NativeGossip.Test.Requirement.netns() || unquote(options[:skip])
 
       setup do
-        {:ok, network} = NativeGossip.Test.Network.start()
-        on_exit(fn -> assert NativeGossip.Test.Network.stop(network) == [] end)
+        {:ok, network} = NativeGossip.Dev.Network.start()
+        on_exit(fn -> assert NativeGossip.Dev.Network.stop(network) == [] end)
         {:ok, network: network}
       end
     end

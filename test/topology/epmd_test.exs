@@ -2,8 +2,7 @@ defmodule NativeGossip.EpmdTest do
   @moduledoc "The module is part of every connection that the node makes, and harms none."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Inside, Mesh}
-  alias NativeGossip.Test.Lan
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
 
   defp run(beam, code), do: beam |> Beam.call(Code, :eval_string, [code]) |> elem(0)
   defp setting(beam), do: Beam.call(beam, Application, :get_env, [:kernel, :epmd_module])

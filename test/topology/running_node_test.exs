@@ -2,7 +2,7 @@ defmodule NativeGossip.RunningNodeTest do
   @moduledoc "What happens to a node while a strategy runs in it: its code is replaced, and its name comes and goes."
   use ExUnit.Case, async: true
 
-  import NativeGossip.Test.Lan, only: [lines: 2]
+  import NativeGossip.Dev.Lan, only: [lines: 2]
 
   alias NativeGossip.{Native, Strategy}
   alias NativeGossip.Diagnosis.Prober

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Test.Network.Host do
+defmodule NativeGossip.Dev.Network.Host do
   @moduledoc """
   One host of a network.
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Test.Network.Interface do
+defmodule NativeGossip.Dev.Network.Interface do
   @moduledoc """
   The interfaces of a host, one for each LAN it is on: `eth0` on LAN 0, `eth1` on LAN 1.
 
@@ -6,7 +6,7 @@ defmodule NativeGossip.Test.Network.Interface do
   talk to the old one for as long as they remember it.
   """
   alias NativeGossip.Dev.{Await, Namespace}
-  alias NativeGossip.Test.Network.Host
+  alias NativeGossip.Dev.Network.Host
 
   @type lan :: 0..1
 

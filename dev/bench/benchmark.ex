@@ -1,0 +1,36 @@
+defmodule NativeGossip.Bench.Benchmark do
+  @moduledoc """
+  A benchmark is a module that says what it is (`c:about/0`) and returns tables (`c:run/1`). Each figure in them is
+  compared with something that was measured in the same run.
+  """
+
+  @typedoc """
+  An argument is a positive integer. One whose default is a list takes all numbers that are left.
+
+  `examples` are the programs in `native/*/examples` that it needs. One that needs `root` is left out of a run of
+  all where it has not got it.
+  """
+  @type about :: %{
+          :name => String.t(),
+          :text => String.t(),
+          :arguments => [{atom, pos_integer | [pos_integer]}],
+          :examples => [String.t()],
+          optional(:root) => true
+        }
+
+  @type arguments :: %{atom => pos_integer | [pos_integer]}
+
+  @doc "What it is called, what it measures in one sentence, and its arguments with their defaults."
+  @callback about :: about
+
+  @doc "Measures. What it says meanwhile goes through `progress/1`."
+  @callback run(arguments) :: NativeGossip.Bench.Table.t() | [NativeGossip.Bench.Table.t()]
+
+  @doc "Whether the stock strategy is available: with `LIBCLUSTER_PATH`, or libcluster from Hex."
+  @spec stock? :: boolean
+  def stock?, do: Code.ensure_loaded?(Cluster.Strategy.Gossip)
+
+  @doc "Prints what is being measured."
+  @spec progress(String.t()) :: :ok
+  def progress(text), do: IO.puts(:stderr, "bin/bench: #{text}")
+end
