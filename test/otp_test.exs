@@ -1,0 +1,158 @@
+defmodule NativeGossip.OtpTest do
+  @moduledoc """
+  Each function of `NativeGossip.Otp` falls back silently if a release of Erlang/OTP changes what it relies on. These tests
+  fail instead. `ignores_exit?/1` and `abort/1` need a dead TLS connection, so `test/network/dead_sockets_test.exs` covers them.
+  """
+  use ExUnit.Case, async: true
+
+  import Bitwise
+
+  alias NativeGossip.Dev.{Await, Beam, Epmd}
+  alias NativeGossip.Otp
+
+  @loopback {127, 0, 0, 1}
+
+  setup do
+    %{epmd: Epmd.start_link(address: "127.0.0.1")}
+  end
+
+  defp start(%{epmd: epmd}, name, options \\ []) do
+    arguments = ~w(-kernel inet_dist_use_interface {127,0,0,1}) ++ Keyword.get(options, :args, [])
+
+    Beam.start_link(
+      Keyword.merge(options, name: "#{name}@127.0.0.1", epmd_port: epmd.port, args: arguments)
+    )
+  end
+
+  defp otp(beam, function, arguments \\ []), do: Beam.call(beam, Otp, function, arguments)
+  defp connect(from, to), do: Beam.call(from, Node, :connect, [to.name])
+
+  defp run(beam, code) do
+    {result, _binding} = Beam.call(beam, Code, :eval_string, [code])
+    result
+  end
+
+  defp listening_port(beam) do
+    [name, _host] = String.split("#{beam.name}", "@")
+    {:port, port, _version} = Beam.call(beam, :erl_epmd, :port_please, [~c"#{name}", @loopback])
+    port
+  end
+
+  test "a connection has an owner, an address, and a count of its packets", context do
+    [a, b] = [start(context, "a"), start(context, "b")]
+    assert otp(a, :connection, [b.name]) == nil
+    assert otp(a, :owner, [b.name]) == nil
+
+    assert connect(a, b)
+    before = otp(a, :connection, [b.name])
+    assert before.peer == {@loopback, listening_port(b)}
+    assert is_pid(before.owner) and otp(a, :owner, [b.name]) == before.owner
+
+    :pong = Beam.call(a, Node, :ping, [b.name])
+    assert otp(a, :connection, [b.name]).received > before.received
+  end
+
+  test "the listening socket is among net_kernel's ports, and has a descriptor", context do
+    a = start(context, "a")
+    ports = otp(a, :net_kernel_ports)
+
+    assert {:ok, listening_port(a)} in Enum.map(ports, &Beam.call(a, :inet, :port, [&1]))
+    assert otp(a, :socket, [hd(ports)]) != nil
+  end
+
+  test "the epmd module of the VM flag is found", context do
+    a = start(context, "a", args: ~w(-epmd_module Elixir.NativeGossip.Epmd))
+    assert otp(a, :epmd_module) == NativeGossip.Epmd
+  end
+
+  test "of the lookups for one dial, only the last isn't for selecting a protocol", context do
+    [a, b] = [
+      start(context, "a", args: ~w(-epmd_module Elixir.NativeGossip.Epmd)),
+      start(context, "b")
+    ]
+
+    selecting =
+      run(a, """
+      :erlang.trace_pattern({:code.ensure_loaded(NativeGossip.Otp) |> elem(1), :selecting_protocol?, 0}, [{:_, [], [{:return_trace}]}])
+      :erlang.trace(:all, true, [:call])
+      true = Node.connect(#{inspect(b.name)})
+      ref = :erlang.trace_delivered(:all)
+      receive do: ({:trace_delivered, :all, ^ref} -> :ok)
+      {:messages, messages} = Process.info(self(), :messages)
+      for {:trace, _pid, :return_from, _function, result} <- messages, do: result
+      """)
+
+    assert Enum.dedup(selecting) == [true, false]
+  end
+
+  test "a node knows whether it is hidden, also without the flag" do
+    beam = Beam.start_link()
+    refute otp(beam, :hidden?)
+
+    options = %{name_domain: :longnames, hidden: true, dist_listen: false}
+    {:ok, _pid} = Beam.call(beam, :net_kernel, :start, [:"a@127.0.0.1", options])
+    assert otp(beam, :hidden?)
+  end
+
+  test "the allowed nodes are listed", context do
+    a = start(context, "a")
+    :ok = Beam.call(a, :net_kernel, :allow, [[:"b@127.0.0.1"]])
+    assert otp(a, :allowed) == [:"b@127.0.0.1"]
+  end
+
+  test "the handshake offers every flag that it demands" do
+    %{offered: offered, mandatory: mandatory} = Otp.handshake_flags()
+    assert mandatory > 0
+    assert (offered &&& mandatory) == mandatory
+  end
+
+  test "a wrong cookie shows in the exit reason on one side, and in the log on the other",
+       context do
+    [a, b] = [start(context, "a"), start(context, "b", cookie: "other")]
+
+    run(a, """
+    observer = Process.monitor(NativeGossip.Diagnosis.Witness.observe(#{inspect(b.name)}))
+    false = Node.connect(#{inspect(b.name)})
+    receive do: ({:DOWN, ^observer, _, _, _} -> :ok)
+    """)
+
+    for {beam, other} <- [{a, b}, {b, a}] do
+      last_attempt = fn ->
+        Beam.call(beam, NativeGossip.Diagnosis.Causes, :last_attempt, [other.name])
+      end
+
+      assert Await.until("the cause is known", last_attempt, &match?({:cookie, _said}, &1))
+    end
+  end
+
+  test "a host that was added resolves" do
+    beam = Beam.start_link()
+    :ok = otp(beam, :add_host, [~c"unknown.invalid", {127, 0, 0, 9}])
+    assert Beam.call(beam, :inet, :getaddr, [~c"unknown.invalid", :inet]) == {:ok, {127, 0, 0, 9}}
+  end
+
+  test "global tells which nodes it expects, and which connections were lost", context do
+    [a, b, c] = Enum.map(~w(a b c), &start(context, &1))
+    refute otp(a, :global_expects?, [b.name])
+
+    assert connect(a, b) and connect(a, c) and connect(b, c)
+    for beam <- [a, b, c], do: :ok = Beam.call(beam, :global, :sync, [])
+    assert otp(a, :global_expects?, [b.name])
+
+    true = Beam.call(b, Node, :disconnect, [c.name])
+    losses = Await.until("a loss is reported", fn -> otp(a, :global_losses) end, &(&1 != []))
+
+    for loss <- losses do
+      assert loss.reporter in [a.name, b.name, c.name] and loss.lost in [a.name, b.name, c.name]
+      assert loss.age_ms in 0..120_000
+    end
+  end
+
+  test "without a distribution, nothing raises" do
+    beam = Beam.start_link()
+
+    assert otp(beam, :connection, [:b@host]) == nil
+    assert otp(beam, :net_kernel_ports) == []
+    assert otp(beam, :allowed) == []
+  end
+end
