@@ -16,26 +16,33 @@ impl Glob {
     /// After a mismatch, the last `*` takes one more character; no earlier `*` could do better. So the work is bounded by
     /// the product of both lengths.
     pub fn matches(&self, text: &str) -> bool {
-        let (mut pattern, mut text) = (self.0.chars().peekable(), text.chars());
-        let mut last_star: Option<(Peekable<Chars<'_>>, Chars<'_>)> = None;
+        let mut pattern = self.0.chars().peekable();
+        let mut text = text.chars();
+        let mut last_star: Option<Star<'_>> = None;
         loop {
             if pattern.next_if_eq(&'*').is_some() {
-                last_star = Some((pattern.clone(), text.clone()));
+                last_star = Some(Star { pattern: pattern.clone(), text: text.clone() });
                 continue;
             }
             match (text.next(), pattern.next()) {
                 (None, None) => return true,
-                (Some(c), Some(p)) if p == '?' || p == c => {}
-                _ => {
-                    let Some((after, rest)) = &mut last_star else { return false };
-                    if rest.next().is_none() {
-                        return false;
-                    }
-                    (pattern, text) = (after.clone(), rest.clone());
-                }
+                (Some(found), Some(wanted)) if wanted == '?' || wanted == found => continue,
+                _mismatch => {}
             }
+            let Some(star) = &mut last_star else { return false };
+            if star.text.next().is_none() {
+                return false;
+            }
+            pattern = star.pattern.clone();
+            text = star.text.clone();
         }
     }
+}
+
+/// Where to go on after a `*`: the rest of the pattern, and the text that the `*` hasn't taken yet.
+struct Star<'a> {
+    pattern: Peekable<Chars<'a>>,
+    text: Chars<'a>,
 }
 
 #[cfg(test)]

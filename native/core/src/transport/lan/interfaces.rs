@@ -21,8 +21,9 @@ pub(super) struct Chosen {
 struct Host<'a> {
     group: IpAddr,
     found: Vec<&'a ScannedAddress>,
-    /// The interface to which the system routes the group.
-    routed: Option<u32>,
+    /// The interface to which the system routes the group, unless it is down.
+    routed: Option<&'a ScannedAddress>,
+    /// The address in this node's name.
     named: Option<IpAddr>,
 }
 
@@ -39,40 +40,21 @@ pub(super) fn choose(
     named: Option<IpAddr>,
     remembered: &mut Vec<String>,
 ) -> Chosen {
-    let found = found.iter().filter(|f| f.interface.address.is_ipv4() == group.is_ipv4()).collect();
-    let mut host = Host { group, found, routed: None, named };
-    // The route may lead to an interface that is down.
-    let is_routed = |f: &&&ScannedAddress| f.is_up && Some(f.interface.index) == routed;
-    let routed = host.found.iter().find(is_routed).map(|f| &f.interface);
-    if let Some(interface) = routed {
-        let name = device(&interface.name);
-        remembered.retain(|known| known != name);
-        remembered.insert(0, name.to_owned());
-        remembered.truncate(REMEMBERED);
+    let host = Host::new(group, found, routed, named);
+    if let Some(routed) = host.routed {
+        remember(remembered, device(&routed.interface.name));
     }
-    host.routed = routed.map(|interface| interface.index);
     match wanted {
         InterfaceSelection::Routed => host.by_route(remembered),
         InterfaceSelection::All => host.all(),
-        InterfaceSelection::Listed(selectors) => {
-            let mut chosen = Chosen::default();
-            for selector in selectors {
-                let more = match selector {
-                    InterfaceSelector::Address(ip) if ip.is_unspecified() => {
-                        host.by_route(remembered)
-                    }
-                    selector => host.selected(selector),
-                };
-                for interface in more.interfaces {
-                    if chosen.interfaces.iter().all(|known| known.index != interface.index) {
-                        chosen.interfaces.push(interface);
-                    }
-                }
-                chosen.missing.extend(more.missing);
-            }
-            chosen
-        }
+        InterfaceSelection::Listed(selectors) => host.listed(selectors, remembered),
     }
+}
+
+fn remember(remembered: &mut Vec<String>, name: &str) {
+    remembered.retain(|known| known != name);
+    remembered.insert(0, name.to_owned());
+    remembered.truncate(REMEMBERED);
 }
 
 /// Chooses interfaces if they can't be listed. The system finds them by their address or index, or picks one itself.
@@ -83,16 +65,32 @@ pub(super) fn choose_blindly(
 ) -> Vec<InterfaceAddress> {
     let any = any_interface(group);
     let InterfaceSelection::Listed(selectors) = wanted else { return vec![any] };
-    let interface = |selector: &InterfaceSelector| match selector {
-        // IPv6 only knows interfaces by their index.
-        InterfaceSelector::Address(address) => (address.is_ipv4() || address.is_unspecified())
-            .then(|| InterfaceAddress { name: address.to_string(), index: 0, address: *address }),
-        InterfaceSelector::Name(name) => {
-            let index = network.interface_index(name)?;
-            Some(InterfaceAddress { name: name.clone(), index, address: any.address })
+    let mut interfaces = Vec::new();
+    for selector in selectors {
+        match selector {
+            InterfaceSelector::Address(address)
+                if address.is_ipv4() || address.is_unspecified() =>
+            {
+                interfaces.push(InterfaceAddress {
+                    name: address.to_string(),
+                    index: 0,
+                    address: *address,
+                });
+            }
+            // IPv6 only knows interfaces by their index.
+            InterfaceSelector::Address(_) => {}
+            InterfaceSelector::Name(name) => {
+                if let Some(index) = network.interface_index(name) {
+                    interfaces.push(InterfaceAddress {
+                        name: name.clone(),
+                        index,
+                        address: any.address,
+                    });
+                }
+            }
         }
-    };
-    selectors.iter().filter_map(interface).collect()
+    }
+    interfaces
 }
 
 /// Stands for the interface that the system chooses.
@@ -104,74 +102,150 @@ pub(super) fn any_interface(group: IpAddr) -> InterfaceAddress {
     InterfaceAddress { name: "default".into(), index: 0, address }
 }
 
-impl Host<'_> {
-    fn is_loopback(&self, index: u32) -> bool {
-        let mut of_it = self.found.iter().filter(|f| f.interface.index == index);
-        of_it.any(|f| f.interface.address.is_loopback())
+impl Chosen {
+    fn only(interface: InterfaceAddress) -> Self {
+        Self { interfaces: vec![interface], missing: Vec::new() }
     }
 
-    fn is_named(&self, index: u32) -> bool {
-        let mut of_it = self.found.iter().filter(|f| f.interface.index == index);
-        of_it.any(|f| Some(f.interface.address) == self.named)
+    fn none(fault: Fault) -> Self {
+        Self { interfaces: Vec::new(), missing: vec![fault] }
+    }
+
+    /// Adds the interfaces that aren't chosen yet.
+    fn merge(&mut self, other: Self) {
+        for interface in other.interfaces {
+            if self.interfaces.iter().all(|known| known.index != interface.index) {
+                self.interfaces.push(interface);
+            }
+        }
+        self.missing.extend(other.missing);
+    }
+}
+
+impl<'a> Host<'a> {
+    fn new(
+        group: IpAddr,
+        found: &'a [ScannedAddress],
+        routed: Option<u32>,
+        named: Option<IpAddr>,
+    ) -> Self {
+        let found: Vec<_> = found
+            .iter()
+            .filter(|found| found.interface.address.is_ipv4() == group.is_ipv4())
+            .collect();
+        let routed = found
+            .iter()
+            .copied()
+            .find(|found| found.is_up && Some(found.interface.index) == routed);
+        Self { group, found, routed, named }
+    }
+
+    fn listed(&self, selectors: &[InterfaceSelector], remembered: &[String]) -> Chosen {
+        let mut chosen = Chosen::default();
+        for selector in selectors {
+            chosen.merge(match selector {
+                InterfaceSelector::Address(address) if address.is_unspecified() => {
+                    self.by_route(remembered)
+                }
+                selector => self.selected(selector),
+            });
+        }
+        chosen
     }
 
     fn by_route(&self, remembered: &[String]) -> Chosen {
+        let Some(routed) = self.routed else { return self.all() };
+        // That is how a user keeps discovery on this host.
+        if self.is_loopback(&routed.interface) {
+            return Chosen::only(routed.interface.clone());
+        }
         let mut chosen = self.all();
-        let routed = self.found.iter().find(|f| Some(f.interface.index) == self.routed);
-        match routed {
-            // That is how a user keeps discovery on this host.
-            Some(routed) if self.is_loopback(routed.interface.index) => {
-                chosen = Chosen { interfaces: vec![routed.interface.clone()], missing: Vec::new() };
-            }
-            Some(routed) if !routed.is_point_to_point => chosen.interfaces.retain(|i| {
-                self.is_named(i.index) || remembered.iter().any(|name| name == device(&i.name))
-            }),
-            _ => {}
+        if !routed.is_point_to_point {
+            chosen.interfaces.retain(|interface| {
+                self.is_named(interface)
+                    || remembered.iter().any(|name| name == device(&interface.name))
+            });
         }
         chosen
     }
 
     /// Every interface that is up; the loopback only if there is no other, and for IPv4.
     fn all(&self) -> Chosen {
-        let up = self.found.iter().filter(|f| f.is_up).map(|f| &f.interface);
-        let (loopback, mut interfaces): (Vec<_>, Vec<_>) =
-            one_address_each(up).into_iter().partition(|i| self.is_loopback(i.index));
-        interfaces.sort_by_key(|i| (Some(i.index) != self.routed, !self.is_named(i.index)));
         let group = self.group;
+        let (loopback, mut interfaces): (Vec<_>, Vec<_>) = one_address_each(only_up(&self.found))
+            .into_iter()
+            .partition(|interface| self.is_loopback(interface));
+
         if !interfaces.is_empty() {
+            // The routed one comes first, then the one in our name.
+            interfaces
+                .sort_by_key(|interface| (!self.is_routed(interface), !self.is_named(interface)));
             Chosen { interfaces, missing: Vec::new() }
         } else if !loopback.is_empty() && group.is_ipv4() {
             Chosen { interfaces: loopback, missing: vec![Fault::LoopbackOnly { group }] }
         } else {
-            Chosen { interfaces, missing: vec![Fault::NoInterface { group }] }
+            Chosen::none(Fault::NoInterface { group })
         }
     }
 
     fn selected(&self, selector: &InterfaceSelector) -> Chosen {
-        let is_selected = |f: &&&ScannedAddress| match selector {
-            // All of 127.0.0.0/8 belongs to the loopback, which lists one address of it.
-            InterfaceSelector::Address(ip) if ip.is_loopback() => f.interface.address.is_loopback(),
-            InterfaceSelector::Address(ip) => f.interface.address == *ip,
-            InterfaceSelector::Name(name) => {
-                f.interface.name == *name || device(&f.interface.name) == name
+        let matching: Vec<_> = self
+            .found
+            .iter()
+            .copied()
+            .filter(|found| selects(selector, &found.interface))
+            .collect();
+        if let Some(mut interface) = one_address_each(only_up(&matching)).into_iter().next() {
+            if let InterfaceSelector::Address(address) = selector {
+                interface.address = *address;
             }
-        };
-        let selected: Vec<_> = self.found.iter().filter(is_selected).collect();
-        let up = selected.iter().filter(|f| f.is_up).map(|f| &f.interface);
-        if let Some(mut interface) = one_address_each(up).into_iter().next() {
-            if let InterfaceSelector::Address(ip) = selector {
-                interface.address = *ip;
-            }
-            return Chosen { interfaces: vec![interface], missing: Vec::new() };
+            return Chosen::only(interface);
         }
         let reason = match selector {
-            _ if !selected.is_empty() => MissingReason::Down,
+            _ if !matching.is_empty() => MissingReason::Down,
             InterfaceSelector::Address(_) => MissingReason::NoSuchAddress,
             InterfaceSelector::Name(_) => MissingReason::NoSuchName,
         };
-        let fault = Fault::InterfaceMissing { group: self.group, wanted: selector.clone(), reason };
-        Chosen { interfaces: Vec::new(), missing: vec![fault] }
+        Chosen::none(Fault::InterfaceMissing {
+            group: self.group,
+            wanted: selector.clone(),
+            reason,
+        })
     }
+
+    fn is_routed(&self, interface: &InterfaceAddress) -> bool {
+        self.routed.is_some_and(|routed| routed.interface.index == interface.index)
+    }
+
+    fn is_loopback(&self, interface: &InterfaceAddress) -> bool {
+        self.addresses_of(interface.index).any(|address| address.is_loopback())
+    }
+
+    fn is_named(&self, interface: &InterfaceAddress) -> bool {
+        self.addresses_of(interface.index).any(|address| Some(address) == self.named)
+    }
+
+    fn addresses_of(&self, index: u32) -> impl Iterator<Item = IpAddr> {
+        self.found
+            .iter()
+            .filter(move |found| found.interface.index == index)
+            .map(|found| found.interface.address)
+    }
+}
+
+fn selects(selector: &InterfaceSelector, interface: &InterfaceAddress) -> bool {
+    match selector {
+        // All of 127.0.0.0/8 belongs to the loopback, which lists one address of it.
+        InterfaceSelector::Address(address) if address.is_loopback() => {
+            interface.address.is_loopback()
+        }
+        InterfaceSelector::Address(address) => interface.address == *address,
+        InterfaceSelector::Name(name) => interface.name == *name || device(&interface.name) == name,
+    }
+}
+
+fn only_up<'a>(found: &[&'a ScannedAddress]) -> impl Iterator<Item = &'a InterfaceAddress> {
+    found.iter().filter(|found| found.is_up).map(|found| &found.interface)
 }
 
 /// One address of each interface, which is the first, unless another one lasts longer: with IPv4 an assigned

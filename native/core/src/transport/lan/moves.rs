@@ -27,20 +27,43 @@ impl Moves {
     /// Returns the addresses that this scan shows to be replaced.
     pub(super) fn scanned(&mut self, now: Time, found: &[ScannedAddress]) -> Vec<IpAddr> {
         // Every interface has an IPv6 link-local address, and containers come and go with theirs.
-        let counts = |address: IpAddr| address.is_ipv4() || is_assigned(address);
-        let present = || found.iter().map(|found| &found.interface).filter(|i| counts(i.address));
+        let present: Vec<&InterfaceAddress> = found
+            .iter()
+            .map(|found| &found.interface)
+            .filter(|interface| interface.address.is_ipv4() || is_assigned(interface.address))
+            .collect();
+
         self.0.retain(|known| known.lost_at.is_none_or(|at| now - at < FORGOTTEN));
+        self.note_losses(now, &present);
+        self.add_new(now, &present);
+        self.take_replaced(now)
+    }
+
+    fn note_losses(&mut self, now: Time, present: &[&InterfaceAddress]) {
         for known in &mut self.0 {
-            let is_present = present().any(|found| found.address == known.interface.address);
-            known.lost_at = if is_present { None } else { known.lost_at.or(Some(now)) };
+            if present.iter().any(|interface| interface.address == known.interface.address) {
+                known.lost_at = None;
+            } else if known.lost_at.is_none() {
+                known.lost_at = Some(now);
+            }
         }
-        for interface in present() {
+    }
+
+    fn add_new(&mut self, now: Time, present: &[&InterfaceAddress]) {
+        for &interface in present {
             if self.0.iter().all(|known| known.interface.address != interface.address) {
                 self.0.push(Known { interface: interface.clone(), since: now, lost_at: None });
             }
         }
-        let replaced = self.0.iter().filter(|old| self.0.iter().any(|new| new.replaces(now, old)));
-        let replaced: Vec<_> = replaced.map(|old| old.interface.address).collect();
+    }
+
+    fn take_replaced(&mut self, now: Time) -> Vec<IpAddr> {
+        let replaced: Vec<IpAddr> = self
+            .0
+            .iter()
+            .filter(|old| self.0.iter().any(|new| new.replaces(now, old)))
+            .map(|old| old.interface.address)
+            .collect();
         self.0.retain(|known| !replaced.contains(&known.interface.address));
         replaced
     }
@@ -52,17 +75,20 @@ impl Moves {
 }
 
 impl Known {
-    /// An address that was there before the loss may be a floating one. It only counts on the same interface, and once
-    /// the loss has lasted.
     fn replaces(&self, now: Time, old: &Self) -> bool {
-        let (ours, its) = (&self.interface, &old.interface);
-        let is_newer = ours.index == its.index && self.since > old.since;
-        let is_successor =
-            |lost_at| self.since >= lost_at || is_newer && now - lost_at >= SHORT_LOSS;
-        old.lost_at.is_some_and(is_successor)
-            && self.lost_at.is_none()
-            && is_assigned(ours.address)
-            && ours.address.is_ipv4() == its.address.is_ipv4()
+        let Some(lost_at) = old.lost_at else { return false };
+        let is_same_family = self.interface.address.is_ipv4() == old.interface.address.is_ipv4();
+        if self.lost_at.is_some() || !is_same_family || !is_assigned(self.interface.address) {
+            return false;
+        }
+        if self.since >= lost_at {
+            return true;
+        }
+        // It was there before the loss, so it may be a floating address. It only counts if it joined the old one on its
+        // interface, and once the loss has lasted.
+        self.interface.index == old.interface.index
+            && self.since > old.since
+            && now - lost_at >= SHORT_LOSS
     }
 }
 
