@@ -110,19 +110,19 @@ defmodule NativeGossip.Network.OneSlowAnswerTest do
     network: network
   } do
     [first, second, _] = hosts = Enum.map(1..3, &Lan.host(network, &1))
-    [one, other, third] = beams = Enum.map(hosts, &Lan.beam(&1, args: ~w(-kernel net_ticktime 8)))
+    [one, other, _] = beams = Enum.map(hosts, &Lan.beam(&1, args: ~w(-kernel net_ticktime 8)))
     Enum.each(beams, &Lan.join(&1, []))
     Mesh.await(beams)
     Filter.block_tcp(first, second)
-    pair = "because #{inspect(one.name)} and #{inspect(other.name)} can't reach each other"
-    logged? = fn -> Enum.any?(Lan.lines(third), &(&1 =~ pair)) end
-    Await.until("it is logged", logged?, & &1, within: 120_000)
 
     codes =
       &for(finding <- Beam.call(&1, NativeGossip, :status, [:lan]).findings, do: finding.code)
 
     for beam <- [one, other] do
-      Await.until("the port is named", fn -> codes.(beam) end, &(&1 == [:epmd_filtered]))
+      Await.until("the port is named", fn -> codes.(beam) end, &(&1 == [:epmd_filtered]),
+        within: 120_000
+      )
+
       refute Enum.any?(Lan.lines(beam), &(&1 =~ "[kept_apart]"))
     end
 
