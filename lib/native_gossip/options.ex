@@ -1,143 +1,4 @@
 defmodule NativeGossip.Options do
-  alias NativeGossip.Options.{Address, Keys, Rules, Type}
-
-  # Each heartbeat is sent to every seed: with 256 that is 100 packets a second from one node, and a whole cluster is
-  # meant to send 200.
-  @max_seeds 256
-
-  @schema [
-    port: [
-      type: {:integer, 1..65_535},
-      default: 45_892,
-      doc: "UDP port to listen on and to send to"
-    ],
-    if_addr: [
-      type: :address,
-      default: {0, 0, 0, 0},
-      doc:
-        "address to bind; `::` by default if `multicast_addr` is IPv6. Except on Windows, a socket that is bound " <>
-          "to an address of the host receives no multicast"
-    ],
-    multicast_if: [
-      # More than a socket can join on Linux (20, unless net.ipv4.igmp_max_memberships is raised).
-      type: {:list, :interface, 64},
-      default: nil,
-      doc:
-        "interfaces on which to join the group and to send; `:all` for all that are up. By default they follow the route and the node's name"
-    ],
-    multicast_addr: [
-      type: :address,
-      default: {233, 252, 1, 32},
-      doc: "multicast group. Any other IPv4 address means broadcast"
-    ],
-    multicast_ttl: [
-      type: {:integer, 0..255},
-      default: 1,
-      doc: "TTL (IPv6: hop limit) of the packets sent; 1 keeps them on the LAN"
-    ],
-    broadcast_only: [
-      # The stock strategy takes nil for false.
-      type: {:one_of, [true, false, nil]},
-      default: false,
-      doc: "send to a broadcast address, and join no group"
-    ],
-    broadcast_fallback: [
-      type: {:one_of, [true, false]},
-      default: false,
-      doc: "also broadcast on IPv4 interfaces on which multicast doesn't seem to work"
-    ],
-    secret: [
-      # Each packet may have to be tried with every secret.
-      type: {:list, :secret, 8},
-      default: nil,
-      doc:
-        "encrypts and signs heartbeats, which are plain text without it. With a list, the first one encrypts and " <>
-          "signs, and each of them decrypts and verifies, so a secret can be replaced node by node"
-    ],
-    seal: [
-      type: {:one_of, [true, false]},
-      default: true,
-      doc:
-        "with a secret, `false` sends heartbeats signed but not encrypted, and accepts plain ones: a step from a " <>
-          "plain cluster to an encrypted one"
-    ],
-    authentication: [
-      type: {:one_of, [:compatible, :required]},
-      default: :compatible,
-      doc:
-        "`:required` accepts only signed heartbeats, and no recordings older than a minute; `:compatible` also " <>
-          "accepts heartbeats of the stock strategy"
-    ],
-    cluster: [
-      type: :label,
-      default: nil,
-      doc:
-        "label of the cluster: heartbeats with another label are ignored, so clusters can share a group. The label " <>
-          "is part of the key that signs heartbeats"
-    ],
-    allow: [
-      # The name in each heartbeat is compared with every pattern.
-      type: {:list, :pattern, 64},
-      default: nil,
-      doc:
-        "accept only nodes whose names match; `*` stands for any characters, `?` for one. Other names never become " <>
-          "atoms. By default all nodes are accepted"
-    ],
-    seeds: [
-      type: {:list, :seed, @max_seeds},
-      default: [],
-      doc:
-        "hosts or broadcast addresses that get heartbeats in addition to the group, at `port` unless they have " <>
-          "one of their own. Host names are resolved regularly"
-    ],
-    resolve: [
-      type: {:one_of, [true, false]},
-      default: false,
-      doc:
-        "also dial peers where their heartbeats come from, and without asking their epmd. Needs a secret"
-    ],
-    heartbeat_interval: [
-      type: {:integer, 1..3_600_000},
-      default: 5_000,
-      doc: "longest pause between two heartbeats in ms; the pauses are random"
-    ],
-    down_after: [
-      type: {:integer, 2_000..3_600_000},
-      default: nil,
-      doc:
-        "disconnect a peer after this many ms without a heartbeat or any other sign of life, instead of waiting for `net_ticktime`. That makes netsplits more likely"
-    ],
-    max_peers: [
-      type: {:integer, 1..100_000},
-      default: 4_096,
-      doc:
-        "how many node names to remember. As many new names are accepted at once (a quarter of them, at least 16, " <>
-          "from one address), then one more every 10 s"
-    ],
-    receive_limit: [
-      type: {:integer, 1..1_000_000},
-      default: 200_000,
-      doc: "packets processed per second; the kernel drops the rest"
-    ],
-    warn_unnamed: [
-      type: {:one_of, [true, false]},
-      default: true,
-      doc: "warn if this node gets no name; `false` for the child `NativeGossip`"
-    ],
-    warn_interfaces: [
-      type: {:one_of, [true, false]},
-      default: true,
-      doc:
-        "warn about an interface that can't be used, although another one works. Always off with IPv6 or " <>
-          "`broadcast_fallback`, and always on for interfaces that `multicast_if` lists"
-    ],
-    probe: [
-      type: {:one_of, [true, false]},
-      default: true,
-      doc: "if a node can't be connected to, find out why and log it"
-    ]
-  ]
-
   @moduledoc """
   Validates the options of `NativeGossip.Strategy`, which lists them.
 
@@ -147,8 +8,10 @@ defmodule NativeGossip.Options do
       ** (ArgumentError) topology :lan, option :port of NativeGossip.Strategy: expected an integer from 1 to 65535, got: 0
   """
 
+  alias NativeGossip.Options.{Address, Keys, Rules, Schema, Type}
+
   @derive {Inspect, except: [:secret]}
-  defstruct for {name, spec} <- @schema, do: {name, spec[:default]}
+  defstruct for {name, spec} <- Schema.all(), do: {name, spec[:default]}
 
   @typedoc """
   Valid options with all defaults. All addresses are of the same family. `allow` is empty if all names are accepted.
@@ -185,7 +48,7 @@ defmodule NativeGossip.Options do
   @spec table() :: String.t()
   def table do
     rows =
-      for {name, spec} <- @schema do
+      for {name, spec} <- Schema.all() do
         default = if spec[:default] == nil, do: "none", else: "`#{inspect(spec[:default])}`"
         "| `#{name}` | #{default} | #{Type.expected(spec[:type])} | #{spec[:doc]} |\n"
       end
@@ -202,7 +65,7 @@ defmodule NativeGossip.Options do
   @spec validate!(keyword, topology :: atom) :: t
   def validate!(config, topology) do
     check_keys!(config, topology)
-    values = for {name, spec} <- @schema, do: {name, value!(config, name, spec, topology)}
+    values = for {name, spec} <- Schema.all(), do: {name, value!(config, name, spec, topology)}
     options = __MODULE__ |> struct!(values) |> complete(config)
 
     case Rules.conflict(options) do
@@ -222,12 +85,12 @@ defmodule NativeGossip.Options do
 
   @doc false
   @spec max_seeds() :: 256
-  def max_seeds, do: @max_seeds
+  defdelegate max_seeds, to: Schema
 
   defp check_keys!(config, topology) do
     if not Keyword.keyword?(config), do: refuse!(topology, "config", "a keyword list", @hidden)
 
-    case Keys.near_miss(config, Keyword.keys(@schema)) do
+    case Keys.near_miss(config, Keyword.keys(Schema.all())) do
       nil ->
         :ok
 

@@ -18,7 +18,8 @@ defmodule NativeGossip.Otp do
           | :timeout
           | :no_reason
           | :unknown
-          | {:missing_flags | :tls_alert | :tls_error | :tls_closed, detail :: term}
+          | {:missing_flags | :tls_alert | :tls_closed, detail :: term}
+          | {:tls_error, tuple}
 
   # `global` forgets a lost connection when a timer of this length runs out.
   @loss_kept_ms 3_600_000

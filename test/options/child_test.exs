@@ -19,7 +19,10 @@ defmodule NativeGossip.Options.ChildTest do
 
   test "the fallback doesn't carry heartbeats beyond a group of their own, or off their host" do
     assert options(multicast_addr: "233.252.1.33") == {:all, false, false}
-    assert options(multicast_ttl: 0) == {:all, false, false}
+
+    for ttl <- [0, "0", " 0\n", "00"] do
+      assert options(multicast_ttl: ttl) == {:all, false, false}
+    end
   end
 
   test "without a secret, options for other hosts cause a warning, unless the loopback is named" do
@@ -31,6 +34,7 @@ defmodule NativeGossip.Options.ChildTest do
           {[authentication: "required\n", multicast_if: "eth0"], false},
           {[seeds: "app", multicast_if: " 127.0.0.1\n"], true},
           {[authentication: :required, multicast_if: {127, 0, 0, 1}], true},
+          {[authentication: :required, multicast_if: "::1"], true},
           {[authentication: :required, multicast_if: ["lo"]], true}
         ] do
       {:lan, [config: config]} = Options.Child.topology([secret: nil] ++ given)

@@ -27,7 +27,7 @@ defmodule NativeGossip.ClusterMap.Survey do
 
   @spec take(topology :: atom, timeout_ms :: pos_integer) :: t
   def take(topology, timeout) do
-    ensure_running!(topology)
+    _entry = find_any!(topology)
     {asked, unasked} = Enum.split([node() | Enum.sort(Node.list(:connected))], @max_nodes)
 
     %{
@@ -40,9 +40,11 @@ defmodule NativeGossip.ClusterMap.Survey do
   end
 
   # Unlike `Directory.find!/1`, this accepts a topology that runs twice.
-  defp ensure_running!(topology) do
-    if not Enum.any?(Directory.all(), &(&1.topology == topology)), do: Directory.find!(topology)
-    :ok
+  defp find_any!(topology) do
+    case Enum.find(Directory.all(), &(&1.topology == topology)) do
+      nil -> Directory.find!(topology)
+      entry -> entry
+    end
   end
 
   # A task each, because sending to a node with a full buffer blocks.

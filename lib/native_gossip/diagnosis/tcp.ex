@@ -7,7 +7,7 @@ defmodule NativeGossip.Diagnosis.Tcp do
   alias NativeGossip.Topology.Distribution
 
   @spec connect(Otp.endpoint(), options :: list, timeout) ::
-          {:ok, port} | :refused | :unanswered | {:unreachable, reason :: term}
+          {:ok, port} | :refused | :unanswered | {:unreachable, reason :: atom}
   def connect({address, _port} = endpoint, options, timeout) do
     options = options ++ [Address.family(address), :binary, active: false, send_timeout: timeout]
 

@@ -36,10 +36,11 @@ defmodule NativeGossip.Doctor.Plan do
           progress: (String.t() -> term)
         }
 
-  @spec new!(keyword) :: t
-  def new!(given) do
+  @doc "`strategy` is the module that marks our topologies in libcluster's config."
+  @spec new!(keyword, strategy :: module) :: t
+  def new!(given, strategy) do
     arguments = validate!(given)
-    topology = choose!(topologies(arguments.child), arguments.topology)
+    topology = choose!(topologies(arguments.child, strategy), arguments.topology)
     config = override(topology.config, arguments.config)
     options = Options.validate!(config, topology.name)
 
@@ -93,10 +94,10 @@ defmodule NativeGossip.Doctor.Plan do
 
   ## Choosing the topology
 
-  defp topologies(nil = _child),
-    do: Enum.uniq_by(running_topologies() ++ configured_topologies(), & &1.name)
+  defp topologies(nil = _child, strategy),
+    do: Enum.uniq_by(running_topologies() ++ configured_topologies(strategy), & &1.name)
 
-  defp topologies(child) do
+  defp topologies(child, _strategy) do
     {name, spec} = Child.topology(child)
     [%{name: name, config: spec[:config], entry: nil}]
   end
@@ -114,10 +115,10 @@ defmodule NativeGossip.Doctor.Plan do
     end)
   end
 
-  defp configured_topologies do
+  defp configured_topologies(strategy) do
     configured = Application.get_env(:libcluster, :topologies) || []
 
-    for {name, spec} <- configured, spec[:strategy] == NativeGossip.Strategy do
+    for {name, spec} <- configured, spec[:strategy] == strategy do
       %{name: name, config: spec[:config] || [], entry: nil}
     end
   end

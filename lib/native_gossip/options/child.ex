@@ -3,10 +3,10 @@ defmodule NativeGossip.Options.Child do
   # Turns the options of the child `NativeGossip` into a topology of libcluster, without its strategy. The options aren't
   # validated yet, so they may still be text.
 
-  alias NativeGossip.Options.{Address, Type}
+  alias NativeGossip.Options.{Address, Schema}
 
-  # Without a secret, these would reach other hosts or stop the start.
-  @need_secret [
+  # Without a secret, these would reach other hosts or stop the start, so they are dropped.
+  @ignored_without_secret [
     :multicast_if,
     :multicast_addr,
     :if_addr,
@@ -34,7 +34,7 @@ defmodule NativeGossip.Options.Child do
 
   defp for_this_host(given) do
     defaults = [secret: nil, multicast_if: "127.0.0.1"] ++ default_label() ++ warning_mark(given)
-    Keyword.merge(defaults, Keyword.drop(given, @need_secret))
+    Keyword.merge(defaults, Keyword.drop(given, @ignored_without_secret))
   end
 
   # Only the label keeps two projects on one machine apart.
@@ -45,7 +45,7 @@ defmodule NativeGossip.Options.Child do
     end
   end
 
-  # This key isn't an option. It makes the strategy warn.
+  # This key isn't an option. `Options.Rules` reads it, and raises the finding `local_only` from an info to a warning.
   defp warning_mark(given) do
     if meant_for_the_network?(given) and not only_loopback?(given),
       do: [{__MODULE__, :secret_forgotten}],
@@ -54,17 +54,23 @@ defmodule NativeGossip.Options.Child do
 
   defp meant_for_the_network?(given) do
     release? = System.get_env("RELEASE_NAME") != nil or :code.get_mode() == :embedded
-    seeds? = Type.clean({:list, :seed, 1}, given[:seeds]) not in [nil, []]
-    release? or seeds? or set_to?(given[:authentication], :required)
+    seeds? = Schema.peek(given, :seeds) not in [nil, []]
+    release? or seeds? or Schema.peek(given, :authentication) == :required
   end
 
   defp only_loopback?(given) do
-    interfaces = List.wrap(Type.clean({:list, :interface, 1}, given[:multicast_if]))
+    interfaces = List.wrap(Schema.peek(given, :multicast_if))
     interfaces != [] and Enum.all?(interfaces, &loopback?/1)
   end
 
   defp loopback?(name) when name in ["lo", "lo0"], do: true
-  defp loopback?(address), do: match?({:ok, {127, _, _, _}}, Address.parse(address))
+
+  defp loopback?(interface) do
+    case Address.parse(interface) do
+      {:ok, address} -> Address.loopback?(address)
+      :error -> false
+    end
+  end
 
   ## With a secret
 
@@ -76,17 +82,16 @@ defmodule NativeGossip.Options.Child do
   end
 
   defp broadcast?(given) do
-    case Address.parse(Type.clean(:address, given[:multicast_addr])) do
+    case Address.parse(Schema.peek(given, :multicast_addr)) do
       {:ok, {first, _, _, _}} when first not in 224..239 -> true
-      _group_or_invalid -> set_to?(given[:broadcast_only], true)
+      _group_or_invalid -> Schema.peek(given, :broadcast_only) == true
     end
   end
 
   defp multicast_defaults(given) do
-    # A group of its own keeps a cluster apart from others, and a TTL of 0 keeps it on its host.
-    fallback? = given[:multicast_addr] == nil and given[:multicast_ttl] not in [0, "0"]
+    # A group of its own keeps a cluster apart from others, and a TTL of 0 keeps it on its host. Broadcasts would defeat
+    # both, so the fallback stays off then.
+    fallback? = given[:multicast_addr] == nil and Schema.peek(given, :multicast_ttl) != 0
     [multicast_if: :all, broadcast_fallback: fallback?, warn_interfaces: false]
   end
-
-  defp set_to?(value, atom), do: Type.clean({:one_of, [atom]}, value) == atom
 end
