@@ -18,7 +18,7 @@ defmodule NativeGossip.Application do
     )
   end
 
-  # Another version that is started in its place may have other events.
+  # After an upgrade, the new version may have other events. So it attaches a log handler of its own.
   @impl true
   def stop(_state) do
     _ = LogFilter.remove()

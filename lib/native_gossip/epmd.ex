@@ -17,10 +17,11 @@ defmodule NativeGossip.Epmd do
   alias NativeGossip.Otp
   alias NativeGossip.Topology.{Dialler, Directory}
 
-  # Of the distribution protocol, since OTP 23.
+  # The version of the distribution protocol, since OTP 23.
   @version 6
 
-  # In ms. The application controller doesn't answer while it stops an application, but makes the change afterwards.
+  # In ms. The application controller doesn't answer while it stops an application. It still changes the setting
+  # afterwards, so there is no need to wait for it.
   @controller_timeout 10
 
   @left_to_epmd ~w(start_link register_node listen_port_please port_please names)a
@@ -44,8 +45,9 @@ defmodule NativeGossip.Epmd do
     end
   end
 
-  # Nothing of ours may wait inside net_kernel. The address is discarded: the process that sets up the connection asks
-  # again. It only matters whether there is one if the VM has a protocol for each family.
+  # Erlang only wants to know whether this protocol fits the node. It discards the address, and the process that sets up
+  # the connection asks again. This may run inside net_kernel, which must not wait, so it returns a placeholder. Only a VM
+  # with several protocols needs a lookup, to choose the one of the host's family.
   defp select(host, family) do
     if several_protocols?() and other_family_only?(host, family) do
       {:error, :nxdomain}
@@ -71,7 +73,8 @@ defmodule NativeGossip.Epmd do
     end
   end
 
-  # Erlang refuses to have both the flag and the parameter. Before OTP 27.2, it ignores the parameter.
+  # Sets kernel's parameter `epmd_module`, unless the user has chosen a module. Erlang refuses to have both that parameter
+  # and the flag -epmd_module. Before OTP 27.2, it ignores the parameter.
   @doc false
   @spec install() :: :ok
   def install do

@@ -1,22 +1,30 @@
 defmodule NativeGossip.Native do
   @moduledoc false
-  # The NIFs. `NativeGossip.Topology.Loop` serves a loop; other processes only call functions that never wait.
-  # So only that process may call `status/1`, `peers/1` and `roll_call/1`.
+  # The NIFs. One process, `NativeGossip.Topology.Loop`, serves a loop. Only that process may call `status/1`, `peers/1`
+  # and `roll_call/1`, because any other would have to wait for the loop. Others go through `Loop.ask/3`.
+  #
   # A module with NIFs can't be reloaded while it is loaded, so this one contains little but stubs.
 
-  # The compiler would load it before cargo has built the library.
+  # Otherwise the compiler would load this module before cargo has built the library.
   @compile {:autoload, false}
   @on_load :load
 
   @typedoc "A loop: a node of the protocol with its socket."
   @opaque t :: reference
 
-  @typedoc "`:watched` is like `:connected`, with a :nodedown to come. The last three are like `:down`, with its reason."
+  @typedoc """
+  What became of a connection.
+
+    * `:connected`: it is up, but its end may never be reported
+    * `:watched`: it is up, and a :nodedown will report its end
+    * `:unreachable`: the attempt failed
+    * `:down`: it has ended. `:timed_out`, `:down_after` and `:new_address` also say why
+  """
   @type outcome ::
           :connected | :watched | :unreachable | :down | :timed_out | :down_after | :new_address
 
   @typedoc """
-  Where a peer can be dialled.
+  A *place* is where a peer can be dialled, according to its heartbeats.
 
     * `addresses`, `port`: what its signed heartbeats have proved. The port is 0 if they name none
     * `source`: where its last heartbeat came from, which proves nothing
@@ -37,8 +45,9 @@ defmodule NativeGossip.Native do
   The caller is its owner: it gets `{:gossip_peer, node}` for each node that it should connect to, and the loop closes when
   it ends.
 
-  A connected node is announced again after `refresh_interval` milliseconds, when its next heartbeat arrives. With nil it
-  isn't: then the owner also reports each `:nodeup`, and gives other nodes time to connect first.
+  That message is an *announcement*. A connected node is announced again after `refresh_interval` milliseconds, when its
+  next heartbeat arrives. With nil it isn't: the owner must then report each `:nodeup`, and the loop gives other nodes time
+  to connect first.
 
   Raises `ErlangError` with `{code, text}`, the error of the system, if there are no file descriptors left. Its stack trace
   contains the options. `NativeGossip.Topology.Loop.open/3` handles both.
@@ -51,9 +60,10 @@ defmodule NativeGossip.Native do
   `interrupt/1`. Call it again at once, from the same process, as long as it returns `:serving`. If that process isn't the
   owner, it must be linked to it.
 
-  `node` is the present name of this node. With `:nonode@nohost`, no heartbeats are sent. With `:dynamic`, neither, but the
-  loop announces every node that it hears, since this node gets its name from the first one it connects to. With `debug`, each heartbeat is an
-  event. `NativeGossip.Topology.Event` lists the events.
+  `node` is the present name of this node. With `:nonode@nohost` or `:dynamic`, no heartbeats are sent. With `:dynamic`, the
+  loop still announces every node that it hears, since this node gets its name from the first one it connects to.
+
+  With `debug`, each heartbeat is an event. `NativeGossip.Topology.Event` lists the events.
 
   Raises `ErlangError` with `{code, text}`, like `open/2`, if the system can't wait for packets.
   """
@@ -62,8 +72,8 @@ defmodule NativeGossip.Native do
   def serve(_loop, _node, _debug, _slice), do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  Makes the present call of `serve/4` return, or the next one if there is none. So the process that serves the loop reads
-  its messages.
+  Makes the present call of `serve/4` return, so that the process that serves the loop can read its messages. If no call is
+  running, the next one returns at once.
   """
   @spec interrupt(t) :: :ok
   def interrupt(_loop), do: :erlang.nif_error(:not_loaded)
@@ -78,11 +88,11 @@ defmodule NativeGossip.Native do
   @spec roll_call(t) :: [{node, ms :: non_neg_integer}]
   def roll_call(_loop), do: :erlang.nif_error(:not_loaded)
 
-  @doc "Returns nil unless the peer is heard."
+  @doc "Where a peer can be dialled. Returns nil unless it is heard, which means that its heartbeats have arrived lately."
   @spec place(t, name :: String.t()) :: place | nil
   def place(_loop, _name), do: :erlang.nif_error(:not_loaded)
 
-  @doc "Whether this node stays out until an older one with its name is gone."
+  @doc "Whether this node dials no peer, because it waits for an older node with the same name to go away."
   @spec waiting?(t) :: boolean
   def waiting?(_loop), do: :erlang.nif_error(:not_loaded)
 
@@ -92,7 +102,7 @@ defmodule NativeGossip.Native do
   @spec report(t, node, outcome) :: :ok
   def report(_loop, _node, _outcome), do: :erlang.nif_error(:not_loaded)
 
-  @doc "Each entry has the addresses of one seed. It is only a fault if none of them answers."
+  @doc "Sets the seeds. Each entry has the addresses of one seed, which only counts as failing if none of them answers."
   @spec set_seeds(t, [[{:inet.ip_address(), :inet.port_number()}]]) :: :ok
   def set_seeds(_loop, _entries), do: :erlang.nif_error(:not_loaded)
 
@@ -138,7 +148,8 @@ defmodule NativeGossip.Native do
     end
   end
 
-  # If this failed, all that a user would see is an undefined function, or a release that doesn't boot.
+  # If `@on_load` failed, all that a user would see is an undefined function, or a release that doesn't boot. So this
+  # succeeds without the library, and keeps the error for `load_error/0`.
   @doc false
   def load do
     path = :filename.join(:code.priv_dir(:native_gossip), ~c"native/native_gossip_nif")

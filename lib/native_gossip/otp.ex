@@ -21,10 +21,10 @@ defmodule NativeGossip.Otp do
           | {:missing_flags | :tls_alert | :tls_closed, detail :: term}
           | {:tls_error, tuple}
 
-  # `global` forgets a lost connection when a timer of this length runs out.
+  # `global` forgets a lost connection when a timer of this length runs out. So the time left on it gives the loss's age.
   @loss_kept_ms 3_600_000
 
-  # In ms. `global` stands still while it sends to a full connection.
+  # In ms. `global` blocks while it sends to a full connection, so a call to it needs a short timeout.
   @global_timeout 500
 
   # How long to wait for net_kernel to note a new connection: a second at most.
@@ -51,7 +51,7 @@ defmodule NativeGossip.Otp do
       state in [:up, :up_pending] ->
         %{owner: owner, received: received, peer: peer(address)}
 
-      # A node is listed a moment before net_kernel learns that.
+      # `Node.list/1` has a node a moment before net_kernel marks its connection as up, so wait for that.
       tries > 0 and node in Node.list(:connected) ->
         Process.sleep(@settle_pause)
         read_connection(node, tries - 1)
@@ -173,7 +173,10 @@ defmodule NativeGossip.Otp do
 
   ## Sockets and names
 
-  @doc "Makes a host name lead to this address, in this VM only."
+  @doc """
+  Makes a host name resolve to this address, in this VM only. This also replaces the VM's lookup order: its own table of
+  hosts comes first, then the resolver of the OS.
+  """
   @spec add_host(host :: charlist, :inet.ip_address()) :: :ok
   def add_host(host, address) do
     or_else(:ok, fn ->
@@ -182,7 +185,7 @@ defmodule NativeGossip.Otp do
     end)
   end
 
-  @doc "Remembers what `abort/1` needs. A port no longer tells that once it is closing."
+  @doc "Pairs a port with its file descriptor, for `abort/1`. Call it early: a closing port no longer gives its descriptor."
   @spec socket(port) :: socket | nil
   def socket(port) do
     or_else(nil, fn ->
@@ -192,8 +195,8 @@ defmodule NativeGossip.Otp do
   end
 
   @doc """
-  Makes a socket give up its unsent data. A closing port ignores all calls and signals, so this goes through a copy of its
-  descriptor. That is still the port's own as long as the port is listed.
+  Makes a socket drop its unsent data. A closing port ignores all calls and signals, so this uses a duplicate of its file
+  descriptor. It does nothing once the port has left `Port.list/0`, because the number may then belong to another socket.
   """
   @spec abort(socket) :: :ok
   def abort({port, descriptor}) do

@@ -44,7 +44,7 @@ defmodule NativeGossip.Telemetry do
   | `loops`, `schedulers` | the number of topologies and of dirty IO schedulers |
   """
 
-  # Metadata with few values. Node names aren't among them: anyone can forge those.
+  # A tag must have few values. So node names aren't tags: anyone can forge new ones.
   @tags [:cause, :fault, :warning, :outcome]
 
   @durations [:off_ms, :by_ms, :waited_ms]
@@ -169,7 +169,7 @@ defmodule NativeGossip.Telemetry do
       finding_code(name, fields)
     )
   rescue
-    # Telemetry would detach the handler for good.
+    # Telemetry detaches a handler that raises, which would end the log for good.
     _error -> :logger.warning("#{inspect(event)} #{inspect(Map.merge(metadata, measurements))}")
   end
 

@@ -6,10 +6,11 @@ defmodule NativeGossip.Upgrade do
   alias NativeGossip.{Epmd, Native}
   alias NativeGossip.Topology.Directory
 
-  # The key of a list of `{supervisor, child_id}`. Another version of this module reads it, so keep the format.
+  # The key of a persistent term that lists the stopped strategies as `{supervisor, child_id}`. Another version of this
+  # module reads it, so keep the format.
   @stopped __MODULE__
 
-  # A loop ends within milliseconds of its strategy.
+  # In ms. Only a safeguard: a loop ends within milliseconds of its strategy.
   @loops_timeout 5_000
 
   @doc "The contents of `native_gossip.appup`, which upgrades from any version to this one, and back."
@@ -39,7 +40,7 @@ defmodule NativeGossip.Upgrade do
     :persistent_term.put(@stopped, Enum.uniq(:persistent_term.get(@stopped, []) ++ children))
     for {supervisor, id} <- children, do: :ok = Supervisor.terminate_child(supervisor, id)
 
-    # The other version may not have the module.
+    # The version that comes next may not have `NativeGossip.Epmd`, so Erlang must stop calling it.
     :ok = Epmd.uninstall()
     await_closed(System.monotonic_time(:millisecond) + @loops_timeout)
   end
@@ -49,18 +50,18 @@ defmodule NativeGossip.Upgrade do
   def start_topologies do
     failed = Enum.flat_map(:persistent_term.get(@stopped, []), &restart/1)
     _existed? = :persistent_term.erase(@stopped)
-    if failed == [], do: :ok, else: raise(refused(failed))
+    if failed == [], do: :ok, else: raise(restart_failure(failed))
   end
 
-  # The supervisor has the options that it was started with, so a correction needs its restart.
-  defp refused(failed) do
+  # A supervisor keeps the options that it was started with, so a corrected option only takes effect after a restart.
+  defp restart_failure(failed) do
     reasons = for {id, reason} <- failed, do: "#{inspect(id)}: #{format_reason(reason)}\n"
 
     "these topologies didn't restart after the upgrade:\n#{reasons}" <>
       "If an option was refused, correct it and restart the node before you upgrade"
   end
 
-  # The arguments in a stack trace may contain the secret.
+  # Leaves out stack traces, because their arguments may contain the secret.
   defp format_reason({:EXIT, reason}), do: format_reason(reason)
   defp format_reason({:undef, stack}), do: Exception.format_banner(:error, :undef, stack)
 
@@ -99,7 +100,7 @@ defmodule NativeGossip.Upgrade do
       "Run it under Cluster.Supervisor, or stop it first"
   end
 
-  # A loop's process can exit before its NIF call returns.
+  # A loop's process can exit before its NIF call returns, so this counts the open loops instead of monitoring processes.
   defp await_closed(deadline) do
     if Native.loops() > 0 and System.monotonic_time(:millisecond) < deadline do
       Process.sleep(1)

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Topology.Connections do
   @moduledoc false
   # Tells the core what becomes of connections: the outcome of each attempt, and each one that begins or ends without us.
-  # This is the strategy's state. It traps exits, and passes all other messages to `handle/2`.
+  # This struct is part of the strategy's state. The strategy traps exits, and passes unknown messages to `handle/2`.
 
   alias NativeGossip.{Epmd, Native}
   alias NativeGossip.Topology.{Connector, Cut, Entry}
@@ -10,20 +10,21 @@ defmodule NativeGossip.Topology.Connections do
   @list_nodes {:erlang, :nodes, [:connected]}
   @connect {:net_kernel, :connect_node, []}
 
-  # In ms. A custom `list_nodes` may drop a node without a :nodedown. The stock strategy notices within this time.
+  # In ms. A custom `list_nodes` may drop a node without a :nodedown, so connected peers are checked again. The stock
+  # strategy notices such a loss within the same time.
   @refresh_interval 5_000
 
   @enforce_keys [:entry, :connector]
   defstruct @enforce_keys ++ [cuts: %{}]
 
-  @typedoc "`cuts` has the connections that the watchdog is ending, with its reason."
+  @typedoc "`cuts` has the connections that `Cut` is ending, each with the reason to report for its :nodedown."
   @type t :: %__MODULE__{
           entry: Entry.t(),
           connector: Connector.t(),
           cuts: %{node => Cut.reason()}
         }
 
-  @doc "How often connected peers are announced again. With libcluster's defaults, Erlang reports every change."
+  @doc "How often the core announces connected peers again. Never with libcluster's defaults: Erlang reports every change."
   @spec refresh_interval(Cluster.Strategy.State.t()) :: 5_000 | nil
   def refresh_interval(%{connect: @connect, list_nodes: @list_nodes}), do: nil
   def refresh_interval(_custom), do: @refresh_interval
@@ -42,7 +43,7 @@ defmodule NativeGossip.Topology.Connections do
   def attempt(%__MODULE__{entry: entry} = connections, node, connect) do
     install_epmd_module(entry)
 
-    if trusts_erlang?(entry) and node in Node.list(:connected) do
+    if default_list_nodes?(entry) and node in Node.list(:connected) do
       report(connections, node, :watched)
     else
       %{connections | connector: Connector.start(connections.connector, node, connect)}
@@ -51,7 +52,9 @@ defmodule NativeGossip.Topology.Connections do
 
   @spec handle(t, message :: term) :: t
   def handle(connections, {:nodeup, node, _info}) when is_atom(node) do
-    if trusts_erlang?(connections.entry), do: connected(connections, node), else: connections
+    if default_list_nodes?(connections.entry),
+      do: report_connected(connections, node),
+      else: connections
   end
 
   def handle(connections, {:nodedown, node, info}) when is_atom(node) and is_list(info) do
@@ -64,31 +67,32 @@ defmodule NativeGossip.Topology.Connections do
     %{connections | cuts: Map.put(connections.cuts, node, reason)}
   end
 
-  def handle(connections, {:cut_over, node}) do
+  def handle(connections, {:cut_expired, node}) do
     %{connections | cuts: Map.delete(connections.cuts, node)}
   end
 
   def handle(connections, message) do
     case Connector.handle(connections.connector, message) do
-      {:connected, node} -> connected(connections, node)
+      {:connected, node} -> report_connected(connections, node)
       {:unreachable, node} -> report(connections, node, :unreachable)
       :ignore -> connections
     end
   end
 
-  # A :nodedown will only come if the connection is Erlang's.
-  defp connected(connections, node) do
-    report(connections, node, if(node in Node.list(:connected), do: :watched, else: :connected))
+  # A custom `connect` may succeed without an Erlang connection, and then no :nodedown will come.
+  defp report_connected(connections, node) do
+    outcome = if node in Node.list(:connected), do: :watched, else: :connected
+    report(connections, node, outcome)
   end
 
   defp report(%__MODULE__{entry: entry} = connections, node, outcome) do
-    # `global` dials too after a change.
+    # When a connection begins or ends, `global` may dial other nodes, and needs the epmd module too.
     install_epmd_module(entry)
     :ok = Native.report(entry.native, node, outcome)
     %{connections | connector: Connector.forget(connections.connector, node)}
   end
 
-  defp trusts_erlang?(entry), do: entry.cluster.list_nodes == @list_nodes
+  defp default_list_nodes?(entry), do: entry.cluster.list_nodes == @list_nodes
 
   # Once isn't enough: a hot upgrade of any application resets the environment of kernel.
   defp install_epmd_module(%Entry{options: %{resolve: true}}), do: Epmd.install()

@@ -6,8 +6,8 @@ defmodule NativeGossip.Topology.Connector do
   alias Cluster.Strategy.State
   alias NativeGossip.Topology.{Distribution, LogFilter}
 
-  # The deadline is for a custom `connect` that hangs. Erlang gives each of these steps `net_setuptime` (7 s by default)
-  # and should time out first: finding the port, connecting, and two rounds of the handshake.
+  # The steps to which Erlang gives `net_setuptime` each (7 s by default): finding the port, connecting, and two rounds of
+  # the handshake.
   @steps 4
 
   @enforce_keys [:cluster, :deadline]
@@ -19,8 +19,10 @@ defmodule NativeGossip.Topology.Connector do
   @type connect :: (State.t(), node -> :ok | {:error, term})
 
   @spec new(State.t()) :: t
-  def new(cluster),
-    do: %__MODULE__{cluster: cluster, deadline: @steps * Distribution.setup_time()}
+  def new(cluster) do
+    # The deadline is only for a custom `connect` that hangs, so it is long enough for Erlang to time out first.
+    %__MODULE__{cluster: cluster, deadline: @steps * Distribution.setup_time()}
+  end
 
   @spec start(t, node, connect) :: t
   def start(connector, node, connect) do
@@ -29,13 +31,21 @@ defmodule NativeGossip.Topology.Connector do
     put_in(connector.attempts[task.ref], node)
   end
 
-  @doc "Ignores the outcome of an attempt that a :nodeup or :nodedown has overtaken."
+  @doc """
+  Forgets the attempts to connect to a node. If one is still running, because a :nodeup or :nodedown has overtaken it,
+  `handle/2` will ignore its outcome.
+  """
   @spec forget(t, node) :: t
   def forget(connector, node) do
     %{connector | attempts: Map.reject(connector.attempts, fn {_ref, other} -> other == node end)}
   end
 
-  @doc "Returns the outcome if this message ends an attempt. An attempt that is overdue is killed, and ends later."
+  @doc """
+  Returns the outcome if this message ends an attempt. The caller must then call `forget/2`, or the :DOWN of a task that
+  has succeeded would count as a failure.
+
+  An attempt that is overdue is killed here, and ends when its :DOWN arrives.
+  """
   @spec handle(t, message :: term) :: {:connected | :unreachable, node} | :ignore
   def handle(%{attempts: attempts}, {ref, :ok}) when is_map_key(attempts, ref) do
     {:connected, attempts[ref]}
@@ -64,13 +74,13 @@ defmodule NativeGossip.Topology.Connector do
       :erlang.raise(kind, reason, __STACKTRACE__)
   end
 
-  @doc "Announces the attempt, and calls the topology's `connect`."
+  @doc "Wraps the topology's `connect`, to emit an event just before libcluster calls it."
   @spec observed({module, atom, list}, node) :: term
   def observed({module, function, arguments}, node) do
     emit(:started, %{node: node})
     apply(module, function, arguments ++ [node])
   end
 
-  # These events aren't public. Their handler runs in the process that connects.
+  # These events aren't public: they are for `Diagnosis.Witness`, whose handler runs in the process that connects.
   defp emit(step, facts), do: :telemetry.execute([__MODULE__, step], %{}, facts)
 end

@@ -1,17 +1,19 @@
 defmodule NativeGossip.Topology.Cut do
   @moduledoc false
-  # Offers a dead connection to the topology's `disconnect`.
+  # A *cut* ends a dead connection that Erlang still lists. It calls the topology's `disconnect`, which may refuse.
 
   alias NativeGossip.Topology.{Distribution, Entry, LogFilter, TlsGuard}
 
   @type reason :: :down_after | :new_address
 
-  # A custom `disconnect` may return before the connection ends. For this long, its end is put down to the cut.
+  # A custom `disconnect` may return before the connection ends. So for this long, a :nodedown still gets the cut's reason.
   @reason_ms 1_000
 
   @doc """
-  Cuts after a delay, in a process of its own. The strategy gets `{:cutting, node, reason}` at once, and
-  `{:cut_over, node}` when that no longer holds. The :nodedown reports the outcome.
+  Cuts the connection after a delay, in a process of its own.
+
+  The strategy gets `{:cutting, node, reason}` at once, and `{:cut_expired, node}` a second after the cut, whether or not
+  the connection has ended. If a :nodedown arrives between the two, the strategy reports it with this reason.
   """
   @spec start(Entry.t(), node, reason, delay_ms :: non_neg_integer) :: pid
   def start(entry, node, reason, delay_ms) do
@@ -23,18 +25,16 @@ defmodule NativeGossip.Topology.Cut do
   defp run(entry, node, sender, delay_ms) do
     Process.sleep(delay_ms)
 
-    # The peer may have connected again meanwhile.
+    # The peer may have connected again meanwhile. That connection has another sender, and must stay.
     if Distribution.senders()[node] == sender, do: disconnect(entry, node)
   after
-    Process.send_after(entry.strategy, {:cut_over, node}, @reason_ms)
+    Process.send_after(entry.strategy, {:cut_expired, node}, @reason_ms)
   end
 
-  defp disconnect(%Entry{cluster: cluster} = entry, node) do
+  defp disconnect(%Entry{} = entry, node) do
+    %{topology: topology, disconnect: disconnect, list_nodes: list_nodes} = entry.cluster
     LogFilter.enable()
     TlsGuard.hurry(entry)
-
-    Cluster.Strategy.disconnect_nodes(cluster.topology, cluster.disconnect, cluster.list_nodes, [
-      node
-    ])
+    Cluster.Strategy.disconnect_nodes(topology, disconnect, list_nodes, [node])
   end
 end

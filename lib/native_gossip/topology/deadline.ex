@@ -7,7 +7,7 @@ defmodule NativeGossip.Topology.Deadline do
   @typedoc "A call that returns `{:ok, result}` if it succeeds."
   @type call :: (... -> term)
 
-  @doc "Calls a function that may hang, raise or exit. It returns `{:error, reason}` then."
+  @doc "Returns the result of a function, or `{:error, reason}` if it times out, raises or exits."
   @spec within(timeout, (... -> term)) :: term
   def within(timeout, function) do
     case first([fn -> {:ok, safely(function)} end], timeout, timeout) do
@@ -28,7 +28,8 @@ defmodule NativeGossip.Topology.Deadline do
   def first(calls, head_start, timeout) do
     caller = self()
 
-    # The outcome is an exit reason, so none arrives after the timeout, and the linked calls end with it.
+    # The outcome is this process's exit reason. So it can't reach the caller after the timeout, and the exit also ends the
+    # calls that still run, which are linked.
     {pid, monitor} =
       spawn_monitor(fn ->
         Process.monitor(caller)
@@ -55,6 +56,8 @@ defmodule NativeGossip.Topology.Deadline do
     await(waiting, [pid | running], head_start)
   end
 
+  # Any call may succeed, but only the failure of the latest one starts the next. An earlier call's failure stays in the
+  # mailbox until that call is first in `running` again.
   defp await(waiting, [last | earlier] = running, head_start) do
     receive do
       {_pid, {:ok, result}} -> {:ok, result}

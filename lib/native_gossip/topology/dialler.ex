@@ -2,8 +2,11 @@ defmodule NativeGossip.Topology.Dialler do
   @moduledoc false
   # Finds the address and the port at which Erlang dials a node. It runs in the process that sets up the connection.
   #
-  # Erlang's own way is always among those that are tried, and none of them waits long for another. So whatever Erlang can
-  # dial alone still works as quickly. Nothing here waits for a topology's loop.
+  # It races several *ways* to find them (`t:Route.way/0`). One is always Erlang's own, which resolves the host name and
+  # asks epmd, and no way waits long for another. So a node that Erlang can dial without help is still reached as quickly.
+  #
+  # A node is *heard* if its heartbeats arrive here. Its *place* is what they say about its addresses and its port
+  # (`t:Native.place/0`). Nothing here waits for a topology's loop.
 
   alias NativeGossip.{Native, Otp}
   alias NativeGossip.Options.Address
@@ -18,16 +21,16 @@ defmodule NativeGossip.Topology.Dialler do
   # All times are in ms. On a LAN, one way has its outcome before the next one starts.
   @way_head_start 25
 
-  # Enough for one lost packet, which must not take a connection out of its VPN.
+  # The first address may be inside a VPN. It gets enough time to resend a lost packet before the next one is tried.
   @address_head_start 1_200
 
-  # A dead name server costs this much. Erlang's way still waits for it.
+  # If the name server is dead, the heartbeats' addresses are tried after this time. Erlang's way keeps waiting for it.
   @lookup_timeout 300
 
   # Between two rounds of questions for a node that `global` expects.
   @search_pause 25
 
-  @doc "Returns `:erlang` if the node is left to Erlang."
+  @doc "Returns the endpoint to dial, or `:erlang` if Erlang should resolve the name and ask epmd as usual."
   @spec find(t) :: {:ok, Otp.endpoint()} | :erlang | {:error, :eagain | :ehostunreach}
   def find(target) do
     case heard(target) do
@@ -36,17 +39,17 @@ defmodule NativeGossip.Topology.Dialler do
     end
   end
 
-  @doc "The topology with `resolve` that hears the node, and where."
+  @doc "The topology with `resolve` that hears the node, and the place that it has for it."
   @spec heard(t) :: {Entry.t(), Native.place()} | nil
   def heard(target) do
     Directory.resolving()
     |> Enum.map(&{&1, Native.place(&1.native, node_name(target))})
     |> Enum.reject(fn {_entry, place} -> place == nil end)
-    |> Enum.min_by(fn {_entry, place} -> doubts(place) end, fn -> nil end)
+    |> Enum.min_by(fn {_entry, place} -> rank(place) end, fn -> nil end)
   end
 
-  # Compared from left to right, and false is less than true.
-  defp doubts(place), do: {place.gone, place.addresses == []}
+  # The lowest rank wins, and false is less than true. So prefer a place that isn't gone, then one with proven addresses.
+  defp rank(place), do: {place.gone, place.addresses == []}
 
   @doc "The address of the node's name, or nil if it doesn't resolve soon."
   @spec named_address(t) :: :inet.ip_address() | nil
@@ -59,7 +62,7 @@ defmodule NativeGossip.Topology.Dialler do
 
   defp find_heard(target, entry, place) do
     if Native.waiting?(entry.native) do
-      # The peer would drop the older node that has this one's name.
+      # An older node has this node's name. If we connected, the peer would drop its connection to that node.
       {:error, :eagain}
     else
       accepted = take_accepted(entry, target)
@@ -76,11 +79,12 @@ defmodule NativeGossip.Topology.Dialler do
     end
   end
 
+  # Only connected nodes can say where an unheard node is.
   defp find_unheard(target) do
     if Directory.resolving() == [] or Node.list() == [] do
       :erlang
     else
-      ways = [fn -> as_erlang(target) end, fn -> search_or_leave(target) end]
+      ways = [fn -> as_erlang(target) end, fn -> search_or_end_race(target) end]
 
       case Deadline.first(ways, @way_head_start, Distribution.setup_time()) do
         {:ok, {_address, _port} = endpoint} -> {:ok, endpoint}
@@ -89,7 +93,8 @@ defmodule NativeGossip.Topology.Dialler do
     end
   end
 
-  defp search_or_leave(target) do
+  # A failed search returns `:ok` too. That ends the race, and Erlang then looks for the node by itself.
+  defp search_or_end_race(target) do
     case search(target) do
       {:ok, endpoint} -> {:ok, endpoint}
       {:error, _reason} -> {:ok, :erlang}
@@ -120,21 +125,22 @@ defmodule NativeGossip.Topology.Dialler do
     candidates = named |> Route.candidates(place, target.family) |> Route.demote(accepted, place)
 
     case candidates do
-      # There is no other way, so a check would tell nothing.
+      # One address with a known port, and no name for Erlang's way: there is nothing to choose from, so skip the check.
       [{_address, port} = only] when named == nil and is_integer(port) and not place.gone ->
         {:ok, only}
 
       _several_or_doubtful ->
         checks = for candidate <- candidates, do: fn -> check(candidate, target) end
-        Deadline.first(checks, @address_head_start, patience(place, candidates))
+        Deadline.first(checks, @address_head_start, checks_timeout(place, candidates))
     end
   end
 
-  # While we wait for a host that is gone, Erlang may turn down the dial of the node that replaces it.
-  defp patience(%{gone: true}, candidates), do: @address_head_start * length(candidates)
-  defp patience(%{gone: false}, _candidates), do: :infinity
+  # While our dial waits for a host that is gone, Erlang may turn down the dial of the node that replaces it. So give up soon.
+  defp checks_timeout(%{gone: true}, candidates), do: @address_head_start * length(candidates)
+  defp checks_timeout(%{gone: false}, _candidates), do: :infinity
 
-  # `global` dials each node that a peer has, often before its first heartbeat arrives or any peer knows where it is.
+  # `global` dials each node that a peer has, often before its first heartbeat arrives or any peer knows where it is. If that
+  # dial fails, `global` cuts other connections. So the search repeats for as long as `global` expects the node.
   defp search(target) do
     case search_once(target) do
       {:ok, endpoint} -> {:ok, endpoint}
@@ -181,25 +187,25 @@ defmodule NativeGossip.Topology.Dialler do
     end
   end
 
-  # Many hosts resolve unknown names to the loopback, where this node has the same name and maybe the same port.
+  # Many hosts resolve unknown names to the loopback. There, this node may have the peer's port, or the same name in epmd.
+  # So an open port doesn't count if it is our own.
   defp check(endpoint, target) do
     if Distribution.own_listener?(endpoint),
       do: {:error, :own_listener},
       else: connect(endpoint, target)
   end
 
+  # Only tests that the port is open. `Deadline` limits the time, and the socket closes with its process.
   defp connect(endpoint, target) do
-    case Distribution.connect(
-           endpoint,
-           Distribution.connect_options() ++ [target.family],
-           :infinity
-         ) do
+    options = Distribution.connect_options() ++ [target.family]
+
+    case Distribution.connect(endpoint, options, :infinity) do
       {:ok, _socket} -> {:ok, endpoint}
       {:error, reason} -> {:error, reason}
     end
   end
 
-  ## The address that the last dial went to
+  ## The address that accepted the last dial, for `Route.demote/3`
 
   defp take_accepted(entry, target) do
     case :ets.take(entry.dials, node_name(target)) do

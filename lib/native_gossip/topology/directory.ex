@@ -45,7 +45,7 @@ defmodule NativeGossip.Topology.Directory do
     |> Enum.sort_by(&{&1.topology, &1.strategy})
   end
 
-  @doc "Those that have the option `resolve`."
+  @doc "The running topologies that have the option `resolve`."
   @spec resolving() :: [Entry.t()]
   def resolving, do: Enum.filter(all(), & &1.options.resolve)
 

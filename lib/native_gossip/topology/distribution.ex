@@ -14,7 +14,7 @@ defmodule NativeGossip.Topology.Distribution do
     end
   end
 
-  @doc "The value of `-proto_dist`. Given twice, OTP 25 and 26 ignore it, and later ones take the first."
+  @doc "The value of `-proto_dist`. If the flag is given twice, OTP 25 and 26 ignore it, and later releases take the first."
   @spec proto_dist() :: String.t()
   def proto_dist do
     first_counts? = System.otp_release() >= "27"
@@ -42,6 +42,7 @@ defmodule NativeGossip.Topology.Distribution do
   @doc "The socket on which this node accepts connections, and its port."
   @spec listener() :: {port, :inet.port_number()} | nil
   def listener do
+    # It is the one TCP socket of net_kernel that has no peer.
     Enum.find_value(Otp.net_kernel_ports(), fn socket ->
       with true <- tcp?(socket),
            {:error, :enotconn} <- :inet.peername(socket),
@@ -67,11 +68,11 @@ defmodule NativeGossip.Topology.Distribution do
     end
   end
 
-  @doc "What sends to each connected node: its socket, or with TLS a process."
+  @doc "The *sender* of each connection: its socket, or with TLS a process. A new connection has a new sender."
   @spec senders() :: %{node => port | pid}
   def senders, do: Map.new(:erlang.system_info(:dist_ctrl))
 
-  @doc "The TCP sockets of the connections to these nodes. With TLS, that takes a look at all sockets of the VM."
+  @doc "The TCP sockets of the connections to these nodes. With TLS, this searches all sockets of the VM by remote address."
   @spec sockets([node]) :: %{node => port}
   def sockets(nodes) do
     {plain, wrapped} =

@@ -8,7 +8,8 @@ defmodule NativeGossip.Topology.Entry do
   # | `{:process, role}` | each process, when it starts |
   # | `:seed_warnings` | `Seeds` |
   #
-  # `Dialler` owns the contents of `dials`. Both tables end with the strategy, so any access may come too late.
+  # `Dialler` owns the contents of `dials`. Both tables are deleted when the strategy stops, so each access has to allow
+  # for a missing table.
 
   alias Cluster.Strategy.State
   alias NativeGossip.{Native, Options}

@@ -96,7 +96,7 @@ defmodule NativeGossip.Topology.Event do
     :telemetry.execute(describe(name).telemetry, measurements, metadata)
   end
 
-  @doc "The event of a fault. A node that can rely on seeds doesn't need multicast."
+  @doc "The event of a fault. A node that can rely on seeds doesn't need multicast, so those faults are marked `expected`."
   @spec fault(fields :: map, seeds_suffice? :: boolean) :: {:fault_raised, map}
   def fault(%{fault: code} = fields, true) when code in [:send_by, :no_echo] do
     {:fault_raised, Map.put(fields, :expected, true)}

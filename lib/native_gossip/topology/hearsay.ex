@@ -1,6 +1,7 @@
 defmodule NativeGossip.Topology.Hearsay do
   @moduledoc false
-  # Connected nodes tell each other where a node is. With one common seed, most nodes never hear each other.
+  # Connected nodes tell each other the addresses and the port of a node. With one common seed, most nodes never get each
+  # other's heartbeats, so they have to ask.
 
   alias NativeGossip.Native
   alias NativeGossip.Options.Address
@@ -29,12 +30,14 @@ defmodule NativeGossip.Topology.Hearsay do
     end
   end
 
-  # What another node knows may be out of date or out of reach, like the place of a node that is gone.
+  # What another node knows may be out of date or out of reach. `gone: true` makes `Dialler` check each address, and give up
+  # on it soon.
   defp place(peer, addresses, port) do
     addresses = Enum.flat_map(addresses, &seen_from_here(&1, peer))
     %{addresses: addresses, port: port, source: nil, gone: true, unreachable: false}
   end
 
+  # A loopback address in a peer's answer means that peer's host.
   defp seen_from_here(address, peer) do
     if Address.loopback?(address), do: connection_addresses(peer), else: [address]
   end
@@ -47,7 +50,7 @@ defmodule NativeGossip.Topology.Hearsay do
   def tell(name) do
     node = Enum.find(Node.list(), &(Atom.to_string(&1) == name))
 
-    case {heard(name), connection_addresses(node)} do
+    case {current_place(name), connection_addresses(node)} do
       {nil, []} -> nil
       {nil, addresses} -> {addresses, listening_port(node)}
       {place, addresses} -> {Enum.uniq(place.addresses ++ addresses), place.port}
@@ -57,13 +60,13 @@ defmodule NativeGossip.Topology.Hearsay do
   defp connection_addresses(nil), do: []
   defp connection_addresses(node), do: List.wrap(Distribution.remote_address(node))
 
-  defp heard(name) do
+  defp current_place(name) do
     Directory.all()
     |> Enum.map(&Native.place(&1.native, name))
     |> Enum.find(&match?(%{gone: false}, &1))
   end
 
-  # If the node has dialled us, our connection doesn't show its port. Its own epmd knows it, whatever the firewalls say.
+  # If the node has dialled us, our connection doesn't show its port. So the node asks its own epmd, which no firewall blocks.
   defp listening_port(node) do
     [name, _host] = node |> Atom.to_string() |> String.split("@")
 

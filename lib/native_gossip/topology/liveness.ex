@@ -20,20 +20,24 @@ defmodule NativeGossip.Topology.Liveness do
           heard_ms: non_neg_integer | nil
         }
 
-  @doc "For how long there has been no sign of life. That is `silent_ms` if the later sample shows none."
+  @doc "For how long there has been no sign of life. `silent_ms` is the result if the later sample shows none."
   @spec silence(before :: t | nil, later :: t, silent_ms :: non_neg_integer) :: non_neg_integer
   def silence(before, later, silent_ms) do
     cond do
       before == nil or before.owner != later.owner -> 0
       later.received != before.received -> 0
-      # The OS only takes more from a waiting queue if the peer takes more. Our question is behind that queue.
+      # While data is queued, the OS only takes more if the peer does, so that is a sign of life. It may be the only one,
+      # because the watchdog's question waits behind the queue.
       before.queued > 0 and later.sent != before.sent -> 0
       later.heard_ms != nil -> min(later.heard_ms, silent_ms)
       true -> silent_ms
     end
   end
 
-  @doc "An idle peer sends a heartbeat within half the limit, give or take `margin_ms`. A later one is asked."
+  @doc """
+  What to do after this much silence. An idle peer sends a heartbeat within half the limit, give or take `margin_ms`. After
+  that, `:ask` it for a sign of life over the connection. At the limit, `:cut` the connection.
+  """
   @spec verdict(silent_ms :: integer, limit_ms :: integer, margin_ms :: integer) ::
           :alive | :ask | :cut
   def verdict(silent_ms, limit_ms, margin_ms) do

@@ -10,7 +10,7 @@ defmodule NativeGossip.Topology.LogFilter do
   @spec remove() :: :ok | {:error, term}
   def remove, do: :logger.remove_primary_filter(__MODULE__)
 
-  @doc "Turns the filter on for the calling process. Whatever else runs in it can still log."
+  @doc "Turns the filter on for the calling process. A custom `connect` or `disconnect` that runs in it can still log."
   @spec enable() :: term
   def enable, do: Process.put(__MODULE__, true)
 

@@ -7,6 +7,7 @@ defmodule NativeGossip.Topology.NodeWatch do
   # Long enough for an application that calls Node.start/2 while it starts.
   @grace_ms 5_000
 
+  @typedoc "`:unnamed_since` is the grace period after the start. `:unnamed` means that the warning has been given."
   @type t :: {:unnamed_since, ms :: integer} | :unnamed | :named
 
   @spec new(now_ms :: integer) :: {:unnamed_since, integer}

@@ -9,17 +9,20 @@ defmodule NativeGossip.Topology.Reporter do
   alias NativeGossip.Options.Address
   alias NativeGossip.Topology.{Distribution, Entry, Event, NodeWatch, Route}
 
-  # Events that may wait for a handler. With libcluster's debug flag, each heartbeat is one.
+  # How many events may wait for a slow handler. With libcluster's debug flag, each heartbeat is an event.
   @backlog 10_000
 
-  # In ms. How late a heartbeat may be, and its sender still counts as heard.
+  # In ms. A peer's heartbeats still count as arriving if the next one is at most this late.
   @heartbeat_delay 500
 
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
-  @doc "Queues an event, or drops it if too many are waiting. `:named` stands for the warnings about a new name."
-  @spec report(Entry.t(), Event.t() | :named) :: :ok
+  @doc """
+  Queues an event, or drops it if too many are waiting. `:check_name` emits the warnings about this node's name and cookie
+  that apply by then, if any.
+  """
+  @spec report(Entry.t(), Event.t() | :check_name) :: :ok
   def report(entry, event) do
     reporter = Entry.process(entry, :reporter)
     if has_room?(reporter), do: GenServer.cast(reporter, event), else: :ok
@@ -46,11 +49,13 @@ defmodule NativeGossip.Topology.Reporter do
     {:noreply, entry}
   end
 
-  # A handler may have left messages.
+  # Telemetry handlers run in this process, and may leave messages behind.
   @impl true
   def handle_info(_stray, entry), do: {:noreply, entry}
 
-  defp expand(:named, entry), do: NodeWatch.warnings(entry)
+  defp expand(:check_name, entry), do: NodeWatch.warnings(entry)
+
+  # `NodeWatch` returns this event with the field `expected`, unless the node has a name by now.
   defp expand({:node_unnamed, _fields}, entry), do: NodeWatch.warnings(entry)
 
   defp expand({:group_joined, fields}, entry) do
@@ -66,11 +71,8 @@ defmodule NativeGossip.Topology.Reporter do
 
   defp expand({:peer_disconnected, %{reason: :net_tick_timeout} = fields}, entry) do
     arrive? = fields.heard_ms <= entry.options.heartbeat_interval + @heartbeat_delay
-
-    [
-      {:peer_disconnected,
-       %{node: fields.node, reason: fields.reason, heartbeats_arrive: arrive?}}
-    ]
+    fields = %{node: fields.node, reason: fields.reason, heartbeats_arrive: arrive?}
+    [{:peer_disconnected, fields}]
   end
 
   defp expand({:peer_disconnected, fields}, _entry),
@@ -79,7 +81,8 @@ defmodule NativeGossip.Topology.Reporter do
   defp expand({:fault_raised, fault}, entry), do: [Event.fault(fault, entry.options.seeds != [])]
   defp expand(event, _entry), do: [event]
 
-  # The peer's name may lead around the network that its heartbeats use. Within this host, that doesn't matter.
+  # The connection's remote address, if no heartbeats come from it. The peer's name may resolve to another network than
+  # the one that its heartbeats use, and the log should show that. It doesn't matter for an address of this host.
   defp unheard_address(entry, name) do
     place = Native.place(entry.native, name)
     address = Distribution.remote_address(String.to_existing_atom(name))

@@ -6,22 +6,28 @@ defmodule NativeGossip.Topology.Route do
   alias NativeGossip.Options.Address
 
   @typedoc """
+  A *way* is one method of finding a node's address and port.
+
     * `:erlang`: the address of the name, and the port that epmd has there
     * `:heartbeats`: the `candidates/3` of the node's last heartbeat
-    * `:peers`: where connected nodes know it to be
+    * `:peers`: the addresses and the port that connected nodes have for it
   """
   @type way :: :erlang | :heartbeats | :peers
 
+  @typedoc "An address to try, with its port, or with `:epmd` if the epmd at that address has to be asked."
   @type candidate :: {:inet.ip_address(), :inet.port_number() | :epmd}
 
-  @doc "The ways to a heard node. Once it is gone, another node may have its port, and a new one its name."
+  @doc """
+  The ways to a node whose heartbeats have arrived, in order. Once it is gone, another node may have its port, and a new
+  one its name. So its heartbeats no longer come first.
+  """
   @spec ways(Native.place()) :: [way, ...]
   def ways(%{gone: false}), do: [:heartbeats, :erlang]
   def ways(%{gone: true}), do: [:erlang, :heartbeats, :peers]
 
   @doc """
-  The address of the name comes first, since it may lead into a VPN on purpose. The addresses that the node has proved
-  follow. `named` is nil if the name doesn't resolve.
+  The candidates in order. `named` is the address that the node's host name resolves to, or nil. It comes first, since it
+  may be inside a VPN on purpose. The addresses that the node's signed heartbeats have proved follow.
   """
   @spec candidates(named :: :inet.ip_address() | nil, Native.place(), Address.family()) :: [
           candidate
@@ -33,8 +39,8 @@ defmodule NativeGossip.Topology.Route do
   end
 
   @doc """
-  Moves the candidate that accepted the last dial to the end, if that dial failed all the same. The name may lead to a
-  stranger. A peer that was merely down accepts nothing, so it doesn't change the order.
+  Moves a candidate to the end if it accepted the TCP connection of the last dial, and that dial still failed: the name may
+  resolve to the wrong host. A peer that was merely down accepts no connection, so the order stays.
   """
   @spec demote([candidate], accepted :: :inet.ip_address() | nil, Native.place()) :: [candidate]
   def demote(candidates, accepted, %{unreachable: true}) do

@@ -6,7 +6,8 @@ defmodule NativeGossip.Topology.SeedList do
   alias NativeGossip.Options.Address
   alias NativeGossip.Topology.Event
 
-  # In ms. At a cold start, a service lists no node until the first one is ready.
+  # In ms. At a cold start, a service's DNS name has no address until its first node is ready. So for this long, a name
+  # that doesn't resolve is `expected`.
   @grace 15_000
 
   defstruct seeds: [], addresses: %{}, failures: %{}
@@ -57,18 +58,25 @@ defmodule NativeGossip.Topology.SeedList do
     end
   end
 
-  # An IPv6 socket can't reach IPv4-mapped addresses. Sorted, because name servers rotate their answers.
   defp addresses(name, family, resolver) do
-    with {:ok, found} <- resolver.(String.to_charlist(name), family) do
-      parsed = for {:ok, address} <- Enum.map(found, &Address.parse/1), uniq: true, do: address
-
-      case Enum.filter(parsed, &(Address.family(&1) == family)) do
-        [] -> {:error, :nxdomain}
-        addresses -> {:ok, Enum.sort(addresses)}
-      end
+    case resolver.(String.to_charlist(name), family) do
+      {:ok, found} -> usable(found, family)
+      error -> error
     end
   end
 
+  # An IPv6 socket can't reach IPv4-mapped addresses. `Address.parse/1` turns them into IPv4, so the filter drops them.
+  # Name servers rotate their answers, which would look like a change if they weren't sorted.
+  defp usable(found, family) do
+    parsed = for {:ok, address} <- Enum.map(found, &Address.parse/1), uniq: true, do: address
+
+    case Enum.filter(parsed, &(Address.family(&1) == family)) do
+      [] -> {:error, :nxdomain}
+      addresses -> {:ok, Enum.sort(addresses)}
+    end
+  end
+
+  @doc "Records the answer for a name, and returns the event that describes it."
   @spec learn(t, name :: String.t(), answer, now_ms :: integer) :: {Event.t(), t}
   def learn(list, name, {:ok, addresses}, _now) do
     event = {:seed_resolved, %{name: name, addresses: addresses}}
@@ -105,6 +113,7 @@ defmodule NativeGossip.Topology.SeedList do
     end
   end
 
+  # The targets of each seed. Literal addresses come first, so that the limit drops them last.
   defp entries(list) do
     {literal, named} = Enum.split_with(list.seeds, fn {host, _port} -> is_tuple(host) end)
 
@@ -118,7 +127,10 @@ defmodule NativeGossip.Topology.SeedList do
 
   defp distinct(entries), do: entries |> Enum.concat() |> Enum.uniq()
 
-  @doc "The ms until the next lookup. Replicas that start together may each find only themselves at first."
+  @doc """
+  The ms until the next lookup. Replicas that start together may each find only themselves at first, so the pause is only
+  long once each name has the address of a connected peer.
+  """
   @spec pause(t, peers :: [:inet.ip_address()]) :: 1_000 | 5_000 | 30_000
   def pause(list, peers) do
     leads_to_peer? = fn {_name, addresses} -> Enum.any?(addresses, &(&1 in peers)) end

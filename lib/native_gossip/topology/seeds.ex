@@ -8,10 +8,10 @@ defmodule NativeGossip.Topology.Seeds do
   alias NativeGossip.Options.Address
   alias NativeGossip.Topology.{Entry, Event, Loop, SeedList, Throttle}
 
-  # A resolver asks its second name server after 5 s.
+  # A resolver only asks its second name server after 5 s, so this leaves time for that one to answer.
   @timeout_ms 10_000
 
-  # `reported` has the state of `Throttle` for each name, and for `:cut`.
+  # `reported` has the state of `Throttle` for each host name, and under `:too_many_addresses` for the event `:seeds_cut`.
   @enforce_keys [:entry, :list]
   defstruct @enforce_keys ++ [reported: %{}]
 
@@ -40,7 +40,7 @@ defmodule NativeGossip.Topology.Seeds do
     %{state | list: list} |> report(name, event) |> publish()
   end
 
-  # The loop gets the targets, and the status the warnings that apply now.
+  # Gives the targets to the loop, and stores the present warnings for the status.
   defp publish(%{entry: entry, list: list} = state) do
     :ok = Native.set_seeds(entry.native, SeedList.targets(list))
     warnings = SeedList.warnings(list)
@@ -48,7 +48,7 @@ defmodule NativeGossip.Topology.Seeds do
 
     case List.keyfind(warnings, :seeds_cut, 0) do
       nil -> state
-      event -> report(state, :cut, event)
+      event -> report(state, :too_many_addresses, event)
     end
   end
 

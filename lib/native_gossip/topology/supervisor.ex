@@ -3,12 +3,12 @@ defmodule NativeGossip.Topology.Supervisor do
   # The processes that work for one strategy. Helpers restart without a break in the heartbeats. The loop doesn't: after
   # a panic its Rust state can't be trusted, so its end stops this supervisor, and the strategy with it.
 
-  # Before Elixir 1.15, `Supervisor` has no `auto_shutdown`.
+  # Erlang's behaviour, because Elixir's `Supervisor` only has `auto_shutdown` since 1.15.
   @behaviour :supervisor
 
   alias NativeGossip.Topology.{Entry, Loop, Reporter, Seeds, Sweeper, TlsGuard, Watchdog}
 
-  @doc "`more` are helpers from higher layers. Like all others, they start with the entry."
+  @doc "`more` lists helpers from higher layers, which this one can't name. Each child gets the entry as its argument."
   @spec start_link(Entry.t(), more :: [module]) :: Supervisor.on_start()
   def start_link(entry, more), do: Supervisor.start_link(__MODULE__, {entry, more})
 

@@ -9,10 +9,11 @@ defmodule NativeGossip.Topology.Sweeper do
   alias NativeGossip.Otp
   alias NativeGossip.Topology.Distribution
 
-  # In ms. A peer that is there has taken the rest by then.
+  # In ms. How long a socket may keep sending after its connection has ended. That is enough for a peer that is still up.
   @grace 1_000
 
-  # `open` has the socket of each sender, and `ended` those that get their grace.
+  # `open` maps the sender of each connection (`Distribution.senders/0`) to its socket. `ended` lists the sockets that will
+  # be aborted when their grace period is over.
   defstruct open: %{}, ended: []
 
   @spec start_link(term) :: GenServer.on_start()
@@ -59,11 +60,13 @@ defmodule NativeGossip.Topology.Sweeper do
 
   defp sockets_of(senders) do
     sockets = Distribution.sockets(Map.keys(senders))
-    unchanged = Distribution.senders()
+    senders_now = Distribution.senders()
 
+    # If a node has connected again meanwhile, the socket may be that of its new connection, so it is skipped.
     for {node, port} <- sockets,
-        senders[node] == unchanged[node],
+        senders[node] == senders_now[node],
         socket = Otp.socket(port),
+        socket != nil,
         into: %{},
         do: {senders[node], socket}
   end

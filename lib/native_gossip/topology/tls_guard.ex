@@ -10,7 +10,7 @@ defmodule NativeGossip.Topology.TlsGuard do
 
   @tick_ms 250
 
-  # After our own cut, net_kernel waits for the sender. So for a while, the guard looks more often.
+  # After `Cut` has disconnected a node, net_kernel blocks until the sender exits. So for a while, the guard looks more often.
   @hurried_tick_ms 5
   @hurry_ms 500
 
@@ -21,7 +21,7 @@ defmodule NativeGossip.Topology.TlsGuard do
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
-  @doc "Announces a cut. Does nothing without TLS."
+  @doc "Makes the guard look more often, because a connection is about to be cut. Does nothing without TLS."
   @spec hurry(Entry.t()) :: :ok
   def hurry(entry), do: GenServer.cast(Entry.process(entry, :tls_guard), :hurry)
 
