@@ -75,7 +75,8 @@ defmodule NativeGossip.ClusterMap do
     Arguments.validate!(options, schema, "the map").timeout
   end
 
-  # Advice with one of the `omitted` codes is left out. That about a node's options says nothing about the cluster.
+  # Leaves out advice with one of the `omitted` codes. By default that is advice about a node's options, which says nothing
+  # about the cluster.
   @doc false
   @spec assemble(Survey.t(), DateTime.t(), omitted :: [atom]) :: t
   def assemble(survey, at, omitted \\ Table.codes(:options)) do

@@ -32,7 +32,7 @@ defmodule NativeGossip.DashboardPage do
   @spec menu_link(map, map) :: {:ok, String.t()}
   def menu_link(_session, _capabilities), do: {:ok, "Cluster"}
 
-  # LiveView only renders again what has changed, and each refresh changes `page`.
+  # LiveView only renders again if an assign has changed. Each refresh changes `page`, so this can fetch the data itself.
   @doc false
   @spec render(%{:page => map, optional(atom) => term}) :: NativeGossip.Output.Html.t()
   def render(%{page: %{node: node}}) do

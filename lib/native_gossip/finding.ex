@@ -48,7 +48,7 @@ defmodule NativeGossip.Finding do
           facts: map
         }
 
-  # The order of the table, but `alone` may be the effect of any other finding.
+  # The order of the table, except that `alone` comes last: it may be the effect of any other finding.
   @order ((Table.codes(:all) -- [:alone]) ++ [:alone]) |> Enum.with_index() |> Map.new()
 
   @doc false

@@ -113,13 +113,8 @@ defmodule NativeGossip.Options do
       {:error, wrong} ->
         # `wrong` may be one element of a list. A whole value is quoted as the user wrote it.
         quoted = if wrong === cleaned, do: given, else: wrong
-
-        refuse!(
-          topology,
-          "option #{inspect(name)}",
-          Type.expected(spec[:type]),
-          shown(name, quoted) <> advice(wrong)
-        )
+        got = shown(name, quoted) <> advice(wrong)
+        refuse!(topology, "option #{inspect(name)}", Type.expected(spec[:type]), got)
     end
   end
 
@@ -157,14 +152,14 @@ defmodule NativeGossip.Options do
   defp warn_interfaces?(options) do
     cond do
       is_list(multicast_if(options)) -> true
-      # Many interfaces have an IPv6 address without carrying multicast.
+      # Many interfaces have an IPv6 address without carrying multicast, so one that fails is normal.
       Address.family(options.multicast_addr) == :inet6 -> false
       options.broadcast_fallback -> false
       true -> options.warn_interfaces
     end
   end
 
-  # The only strings that are refused as secrets are blank.
+  # A string is only refused as a secret if it is blank, so it is safe to show. Any other term may contain a secret.
   defp shown(:secret, wrong) when not is_binary(wrong) and wrong != [], do: @hidden
   defp shown(_name, wrong), do: inspect(wrong)
 

@@ -14,7 +14,7 @@ defmodule NativeGossip.Peer do
   | `hidden` | whether it is connected as a hidden node |
   | `heard_ms` | time since its last heartbeat |
   | `lost_ms` | time since its connection ended without a goodbye; nil once it is heard again |
-  | `address`, `port`, `interface` | where that came from. `interface` is nil if the OS doesn't say |
+  | `address`, `port`, `interface` | where its last heartbeat came from. `interface` is nil if the OS doesn't say |
   | `heartbeat_form` | `:sealed`, `:signed`, `:plain`, or `:sealed_unsigned` for a stock node with a secret |
   | `secret` | the position of its secret in the `secret` option, starting at 1 |
   | `received`, `missing`, `loss` | heartbeats received and missed since it was first heard, and the percentage missed among the last 128, without outages |
@@ -91,7 +91,8 @@ defmodule NativeGossip.Peer do
   @doc false
   @spec new(fields :: map, Probe.Result.t() | nil, hidden? :: boolean) :: t
   def new(fields, probe, hidden?) do
-    cause = if probe && fields.state != :connected, do: probe.cause
+    cause = if probe != nil and fields.state != :connected, do: probe.cause
+
     # For thousands of peers, `struct!/2` takes twice as long.
     Map.merge(fields, %{__struct__: __MODULE__, cause: cause, hidden: hidden?})
   end

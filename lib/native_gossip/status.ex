@@ -55,7 +55,10 @@ defmodule NativeGossip.Status do
   @typedoc "The fields of the event `[:native_gossip, :fault, :raised]`. `since_ms` says how long it has lasted."
   @type fault :: %{:fault => atom, optional(atom) => term}
 
-  @typedoc "Where the socket is bound and where it sends. It doesn't hear groups if `if_addr` is set, except on Windows."
+  @typedoc """
+  Where the socket is bound and where it sends. `hears_groups` says whether it can receive multicast. Except on Windows,
+  it can't if `if_addr` binds it to an address of the host.
+  """
   @type socket :: %{
           address: socket_address,
           target: socket_address,
@@ -182,8 +185,10 @@ defmodule NativeGossip.Status do
   defp signing(%{signed: []}), do: []
 
   defp signing(%{signed: signed, unsigned: unsigned}) do
-    counts = Enum.with_index(signed, &"#{&1} with secret #{&2 + 1}, ")
-    ["#{counts}#{unsigned} unsigned"]
+    per_secret =
+      for {peers, position} <- Enum.with_index(signed, 1), do: "#{peers} with secret #{position}"
+
+    [Enum.join(per_secret ++ ["#{unsigned} unsigned"], ", ")]
   end
 
   defimpl String.Chars do

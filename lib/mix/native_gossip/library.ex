@@ -86,12 +86,13 @@ defmodule Mix.NativeGossip.Library do
     if cargo == nil, do: Mix.raise("#{failed} cargo isn't in PATH.\n#{remedy()}")
 
     case System.cmd(cargo, arguments) do
-      {output, 0} -> File.read!(library(output))
+      {output, 0} -> File.read!(library_path(output))
       {_, _status} -> Mix.raise("#{failed} cargo failed; see above.\n#{remedy()}")
     end
   end
 
-  # For tests: `portable` makes Linux run the socket code of other systems. Cargo would confuse two libraries in one folder.
+  # For tests: `portable` makes Linux run the socket code of other systems. Cargo would confuse two libraries in one folder,
+  # so each set of features gets its own.
   defp features do
     case System.get_env("NATIVE_GOSSIP_FEATURES", "") do
       "" -> []
@@ -99,8 +100,8 @@ defmodule Mix.NativeGossip.Library do
     end
   end
 
-  # Cargo says where the library is, whatever its configuration says.
-  defp library(output) do
+  # Cargo's configuration can move the library, so its path is read from the JSON that cargo prints.
+  defp library_path(output) do
     [_, path] =
       Regex.run(~r/"name":"native_gossip_nif".*"filenames":\["([^"]+\.(?:so|dylib|dll))"/, output)
 

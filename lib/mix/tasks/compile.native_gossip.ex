@@ -20,7 +20,7 @@ defmodule Mix.Tasks.Compile.NativeGossip do
     {install(path(), Library.fetch!(quiet: File.exists?(path()))), []}
   rescue
     error ->
-      # Mix takes a dependency with this file for compiled, even if an earlier build wrote it.
+      # Mix considers a dependency compiled if this file exists, even from an earlier build. Without it, Mix tries again.
       _ = File.rm(Path.join(Mix.Project.compile_path(), "native_gossip.app"))
       reraise error, __STACKTRACE__
   end
@@ -35,7 +35,7 @@ defmodule Mix.Tasks.Compile.NativeGossip do
     if File.read(path) == {:ok, contents} do
       :noop
     else
-      # A running VM may have mapped the old file, which survives a rename but not a write.
+      # A running VM may have mapped the old file. Writing to it would corrupt that mapping, so a new file replaces it.
       new = "#{path}.#{System.pid()}"
       File.mkdir_p!(Path.dirname(path))
       File.write!(new, contents)

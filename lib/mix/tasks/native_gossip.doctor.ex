@@ -49,15 +49,16 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
     flags = Arguments.parse!(arguments, @switches)
     load_config()
     report = Doctor.run(doctor_options(flags))
-
-    IO.puts(
-      if flags[:json], do: Report.json(report), else: Report.text(report, IO.ANSI.enabled?())
-    )
+    IO.puts(format(report, flags))
 
     if report.findings != [], do: exit({:shutdown, 1})
   rescue
     error in ArgumentError -> Mix.raise("#{error.message}. See mix help native_gossip.doctor")
     error in RuntimeError -> Mix.raise(error.message)
+  end
+
+  defp format(report, flags) do
+    if flags[:json], do: Report.json(report), else: Report.text(report, IO.ANSI.enabled?())
   end
 
   # This includes config/runtime.exs, which usually reads the secret from the environment.
@@ -82,7 +83,7 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
     given ++ config_option(flags) ++ progress_option(flags)
   end
 
-  # The whole child may be pasted, too.
+  # Accepts the bare options, a list of them, or the whole `{NativeGossip, options}`.
   defp child(code) do
     case Code.eval_string("[#{code}]") do
       {[{NativeGossip, options}], _binding} -> options
@@ -90,7 +91,7 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
       {options, _binding} -> options
     end
   rescue
-    # Its message may quote a secret.
+    # The exception's message may quote a secret, so only its type is shown.
     error ->
       raise ArgumentError,
             "--child isn't Elixir code that runs here (#{inspect(error.__struct__)}). " <>

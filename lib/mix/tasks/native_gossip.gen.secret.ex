@@ -15,7 +15,7 @@ defmodule Mix.Tasks.NativeGossip.Gen.Secret do
   # The size of an AES-256 key.
   @bytes 32
 
-  # Not by Mix.shell/0, which prints no secret if MIX_QUIET is set.
+  # Prints with `IO`, because `Mix.shell/0` would print nothing if MIX_QUIET is set.
   @impl true
   def run([]) do
     IO.puts(Base.encode64(:crypto.strong_rand_bytes(@bytes)))

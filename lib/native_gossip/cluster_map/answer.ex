@@ -73,6 +73,7 @@ defmodule NativeGossip.ClusterMap.Answer do
     })
   end
 
+  # Most recently heard first: those stay if a peer is listed twice, or if the list is too long.
   defp peers(snapshots) do
     snapshots
     |> Enum.flat_map(& &1.peers)

@@ -1,6 +1,8 @@
 defmodule NativeGossip.ClusterMap.Comparison do
   @moduledoc false
   # The findings that no single node can have: which nodes don't hear each other, and which didn't answer.
+  #
+  # A pair is *deaf* if `from` gets no heartbeats from `to`, although `to` is known to send them.
 
   alias NativeGossip.{ClusterMap, Finding}
   alias NativeGossip.ClusterMap.Pairs
@@ -9,8 +11,8 @@ defmodule NativeGossip.ClusterMap.Comparison do
   @doc "Has one finding per node rather than per pair: a cluster that is split in half has thousands of deaf pairs."
   @spec of_hearing([Pairs.t()]) :: [Finding.t()]
   def of_hearing(pairs) do
-    deaf = cut_off(pairs, :from)
-    mute = cut_off(pairs, :to)
+    deaf = only_in_deaf_pairs(pairs, :from)
+    mute = only_in_deaf_pairs(pairs, :to)
 
     remaining =
       Enum.filter(pairs, &(&1.hearing == :deaf and &1.from not in deaf and &1.to not in mute))
@@ -22,8 +24,9 @@ defmodule NativeGossip.ClusterMap.Comparison do
     ])
   end
 
-  # The nodes at this end of pairs that are all deaf. It takes two pairs to know which end is at fault.
-  defp cut_off(pairs, pair_end) do
+  # The nodes that hear no other node (`:from`), or that no other node hears (`:to`). One deaf pair doesn't show which end
+  # is at fault, so it takes two.
+  defp only_in_deaf_pairs(pairs, pair_end) do
     pairs
     |> Enum.group_by(&Map.fetch!(&1, pair_end), & &1.hearing)
     |> Enum.filter(fn {_name, hearings} ->
@@ -34,8 +37,13 @@ defmodule NativeGossip.ClusterMap.Comparison do
   end
 
   defp of_deaf_pairs(pairs, hearings) do
+    code_and_node = fn pair ->
+      opposite = hearings[{pair.to, pair.from}]
+      {code(pair, opposite), pair.from}
+    end
+
     pairs
-    |> Enum.group_by(&{code(&1, hearings[{&1.to, &1.from}]), &1.from}, & &1.to)
+    |> Enum.group_by(code_and_node, & &1.to)
     |> Enum.sort()
     |> Enum.flat_map(fn
       {{:duplicate, _node}, _others} -> []
@@ -62,7 +70,7 @@ defmodule NativeGossip.ClusterMap.Comparison do
 
   defp needs_finding?(%{status: :answered}, _asker), do: false
 
-  # The asking node reports by itself why it isn't connected to a node that it hears.
+  # If the asking node hears this node, its own findings already say why they aren't connected.
   defp needs_finding?(%{status: :not_asked, name: name}, asker) do
     not Pairs.hears?(asker, name) and name not in List.wrap(asker.connected)
   end
@@ -80,10 +88,9 @@ defmodule NativeGossip.ClusterMap.Comparison do
   end
 
   defp of_status(status, nodes, map) do
-    Enum.map(
-      nodes,
-      &Finding.new(status, node: &1.name, reason: &1.reason, timeout_ms: map.timeout_ms)
-    )
+    for node <- nodes do
+      Finding.new(status, node: node.name, reason: node.reason, timeout_ms: map.timeout_ms)
+    end
   end
 
   defp since(nil), do: nil

@@ -40,7 +40,7 @@ defmodule NativeGossip.ClusterMap.Edges do
     end
   end
 
-  # A finding that blames a third node is about the links to that node.
+  # A finding that blames a third node is about the links to that node, so it doesn't count for this one.
   defp about?(finding, a, b) do
     a in finding.nodes and b in finding.nodes and Enum.all?(finding.faulty, &(&1 in [a, b]))
   end

@@ -47,17 +47,18 @@ defmodule NativeGossip.ClusterMap.Findings do
     Enum.concat([
       Enum.map(node.faults, &Finding.new(:fault, text: &1)),
       Enum.map(node.refused, &Finding.new(:refuses, text: &1)),
-      Enum.map(
-        lossy,
-        &Finding.new(:lossy, [node: &1.name] ++ Thresholds.loss_facts(&1, &1.name))
-      ),
+      Enum.map(lossy, &lossy_finding/1),
       Enum.map(unconnected, &Finding.new(:not_connected, node: &1))
     ])
   end
 
   defp own_findings(_node, answer), do: answer.findings
 
-  # With other nodes in the map, the comparison says more about these two.
+  defp lossy_finding(link) do
+    Finding.new(:lossy, [node: link.name] ++ Thresholds.loss_facts(link, link.name))
+  end
+
+  # With other nodes in the map, the comparison says more than a node's own `:alone` or `:fell_silent`.
   defp superseded?(%{code: :alone}, _pairs, present), do: length(present) > 1
 
   defp superseded?(%{code: :fell_silent, nodes: [peer]}, pairs, present) do
@@ -69,6 +70,7 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   ## What the comparison shows
 
+  # Whether a node's own finding already covers this one: `global` names the same pair, or the host has a fault.
   defp explained?(%{code: :apart, nodes: pair}, reported) do
     Enum.any?(reported, &(&1.code == :kept_apart and &1.faulty == pair))
   end
@@ -77,7 +79,7 @@ defmodule NativeGossip.ClusterMap.Findings do
     Enum.any?(reported, &(&1.code in Table.codes(:host) and nodes -- &1.faulty == []))
   end
 
-  # Among several nodes, a comparison can't tell which one has the problem.
+  # Among several nodes, a comparison can't tell which one has the problem. So only a finding about one node blames it.
   defp attribute(%{nodes: [node]} = finding),
     do: Map.merge(finding, %{seen_by: [], faulty: [node]})
 

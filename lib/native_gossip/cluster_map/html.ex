@@ -41,8 +41,7 @@ defmodule NativeGossip.ClusterMap.Html do
   @doc "The findings, the picture, and the peers of these nodes."
   @spec body(ClusterMap.t(), [ClusterMap.node_map()]) :: NativeGossip.Output.Html.t()
   def body(map, nodes) do
-    {headings, findings} = Enum.unzip(Outline.sections(map))
-    verdict = hd(headings)
+    {[verdict | _other_headings], findings} = Enum.unzip(Outline.sections(map))
 
     tag(:div, [class: "text-break"], [
       tag(:h5, verdict),

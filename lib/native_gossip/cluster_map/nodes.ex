@@ -45,7 +45,7 @@ defmodule NativeGossip.ClusterMap.Nodes do
   end
 
   defp from_reply(%{outcome: :answered, name: name}, answer, names) do
-    # Other hidden nodes are consoles and tools.
+    # A hidden node that isn't otherwise in the map is a console or a tool, so it is left out.
     connected = answer.connected ++ Enum.filter(answer.hidden, &(&1 in names))
     node = %{new(name, :answered) | version: answer.version, connected: connected}
 

@@ -6,8 +6,9 @@ defmodule NativeGossip.ClusterMap.Pairs do
   alias NativeGossip.Diagnosis.Thresholds
 
   @typedoc """
-  How `from` sees `to`. It is `:deaf` to a node that is known to send, while a `:silent` one may not send at all.
-  `connected` is nil if neither node said.
+  How `from` sees `to`. If no heartbeats arrive, `hearing` is `:deaf` if `to` is known to send them, and `:silent` if it may
+  not send at all. It is `:unknown` if `from` didn't report its peers. `connected` is nil if neither node reported its
+  connections.
   """
   @type t :: %{
           from: String.t(),

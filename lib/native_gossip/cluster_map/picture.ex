@@ -8,7 +8,7 @@ defmodule NativeGossip.ClusterMap.Picture do
   alias NativeGossip.ClusterMap
   alias NativeGossip.ClusterMap.{Edges, Outline}
 
-  # With more faulty links, labels would hide each other, and are only tooltips.
+  # With more faulty links, labels would hide each other, so the links only get tooltips.
   @max_labels 4
 
   @margin 20
@@ -71,12 +71,8 @@ defmodule NativeGossip.ClusterMap.Picture do
   # One path for all of them: 200 nodes have 20,000 edges.
   defp healthy_edges(edges, points) do
     path = Enum.map(edges, &line(points[&1.from], points[&1.to]))
-
-    tag(
-      :path,
-      [d: path, stroke: @colours[:healthy], "stroke-width": min(2, 4 / map_size(points))],
-      []
-    )
+    width = min(2, 4 / map_size(points))
+    tag(:path, [d: path, stroke: @colours[:healthy], "stroke-width": width], [])
   end
 
   defp faulty_edge(edge, points, labelled?) do
@@ -95,12 +91,8 @@ defmodule NativeGossip.ClusterMap.Picture do
 
   defp arrow({x1, y1} = from, {x2, y2} = to) do
     degrees = round(:math.atan2(y2 - y1, x2 - x1) * 180 / :math.pi())
-
-    tag(
-      :path,
-      [d: "M10 0L-8 8V-8z", transform: "#{move_along(from, to, 0.8)} rotate(#{degrees})"],
-      []
-    )
+    transform = "#{move_along(from, to, 0.8)} rotate(#{degrees})"
+    tag(:path, [d: "M10 0L-8 8V-8z", transform: transform], [])
   end
 
   defp label(words, from, to) do

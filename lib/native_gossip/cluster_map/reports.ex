@@ -7,7 +7,7 @@ defmodule NativeGossip.ClusterMap.Reports do
   alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Output.Words
 
-  # Codes that say that a connection fails, and those that also say why.
+  # Vague codes only say that a connection fails. Specific ones also say why.
   @vague [:not_connected, :unknown, :kept_apart]
   @specific Table.codes(:connection) -- @vague
 
@@ -23,7 +23,8 @@ defmodule NativeGossip.ClusterMap.Reports do
   defp link({reporter, %{nodes: [other]}}), do: Enum.sort([reporter, other])
   defp link(_about_itself_or_a_pair), do: nil
 
-  # Some nodes know the cause sooner than others.
+  # Some nodes know the cause sooner than others. So a vague report is dropped if a specific one is about the same nodes or
+  # the same link.
   defp without_vague(reports) do
     explained =
       reports
@@ -40,9 +41,10 @@ defmodule NativeGossip.ClusterMap.Reports do
 
   defp merge_identical(reports) do
     reports
-    |> Enum.group_by(fn {_reporter, finding} -> finding end, fn {reporter, _finding} ->
-      reporter
-    end)
+    |> Enum.group_by(
+      fn {_reporter, finding} -> finding end,
+      fn {reporter, _finding} -> reporter end
+    )
     |> Enum.sort()
     |> Enum.map(fn {finding, reporters} ->
       faulty = if finding.nodes == [], do: reporters, else: finding.nodes
@@ -90,6 +92,7 @@ defmodule NativeGossip.ClusterMap.Reports do
     })
   end
 
+  # If the reporter is the faulty node, the example names only one of its peers, so the sentence counts the others.
   defp seen(example, faulty, _nodes) when faulty in [[], example.nodes], do: example.seen
 
   defp seen(example, _faulty_reporter, nodes) do

@@ -18,7 +18,7 @@ defmodule NativeGossip.ClusterMap.Schema do
           | {:optional, t}
           | {:record, [{atom, t}]}
 
-  # The asking node holds the answers of the whole cluster in memory.
+  # The asking node holds the answers of the whole cluster in memory, so lists and strings are limited.
   @max_items 1_024
   @max_text 600
 
@@ -48,7 +48,7 @@ defmodule NativeGossip.ClusterMap.Schema do
     end)
   end
 
-  # `length/1` also fails the guard for an improper list.
+  # Unlike `is_list/1`, this guard also fails for an improper list.
   def read({:list, type}, given) when length(given) >= 0 do
     given
     |> Enum.take(@max_items)

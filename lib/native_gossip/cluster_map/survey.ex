@@ -7,7 +7,7 @@ defmodule NativeGossip.ClusterMap.Survey do
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.Directory
 
-  # That many nodes have 262,144 links.
+  # The answers grow with the square of this: 512 nodes have 262,144 links.
   @max_nodes 512
 
   @type reply :: %{
@@ -42,6 +42,7 @@ defmodule NativeGossip.ClusterMap.Survey do
   # Unlike `Directory.find!/1`, this accepts a topology that runs twice.
   defp find_any!(topology) do
     case Enum.find(Directory.all(), &(&1.topology == topology)) do
+      # For its error, which lists the running topologies.
       nil -> Directory.find!(topology)
       entry -> entry
     end

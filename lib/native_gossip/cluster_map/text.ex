@@ -7,6 +7,7 @@ defmodule NativeGossip.ClusterMap.Text do
   alias NativeGossip.ClusterMap
   alias NativeGossip.ClusterMap.{Outline, Pairs}
 
+  # The last column has no title. It holds a remark about the node, such as "not asked".
   @titles ["node", "connected to", "hears", "on", "worst loss", ""]
   @longest_name 40
 
@@ -45,10 +46,10 @@ defmodule NativeGossip.ClusterMap.Text do
 
   defp share(pairs, included?) do
     case Enum.split_with(pairs, included?) do
-      {[], _all} -> "none"
-      {_all, []} -> "all"
-      {_others, [one]} -> "all but #{name(one.to)}"
-      {some, _others} -> "#{length(some)} of #{length(pairs)}"
+      {[], _excluded} -> "none"
+      {_included, []} -> "all"
+      {_included, [excluded]} -> "all but #{name(excluded.to)}"
+      {included, _excluded} -> "#{length(included)} of #{length(pairs)}"
     end
   end
 

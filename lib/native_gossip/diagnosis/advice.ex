@@ -1,16 +1,21 @@
 defmodule NativeGossip.Diagnosis.Advice do
   @moduledoc false
-  # What to do about a finding. The table's advice is general, and must not contradict what the node knows.
+  # What to do about a finding. The advice in `Table` is general, so this replaces it where the facts or the OS say more.
 
   alias NativeGossip.Diagnosis.Table
 
   @doc "The most specific advice that there is."
   @spec fix(code :: atom, facts :: map, os :: atom) :: String.t()
   def fix(code, facts, os) do
-    # Faults from Rust have the error's number, and those from Erlang its name.
-    errno = facts[:code] || facts[:posix]
-    by_os(code, os, errno) || by_facts(code, facts) || Table.fix(code)
+    case by_os(code, os, errno(facts)) do
+      nil -> by_facts(code, facts)
+      advice -> advice
+    end
   end
+
+  # Faults from Rust have the error's number, and those from Erlang its name.
+  defp errno(%{code: number}) when number != nil, do: number
+  defp errno(facts), do: facts[:posix]
 
   ## By what was seen
 
@@ -92,19 +97,23 @@ defmodule NativeGossip.Diagnosis.Advice do
       "Then check the firewalls, and that the node listens on this address (inet_dist_use_interface)"
   end
 
-  defp by_facts(_code, _facts), do: nil
+  defp by_facts(code, _facts), do: Table.fix(code)
 
   ## By the OS and its error number
 
+  # EMFILE
   defp by_os(_code, _os, 24), do: "Raise the limit of open files (ulimit -n)"
 
+  # EADDRINUSE
   defp by_os(:socket, os, errno) when {os, errno} in [linux: 98, darwin: 48, freebsd: 48],
     do: "Stop the program that holds the port, or choose another port on all nodes"
 
+  # EADDRNOTAVAIL
   defp by_os(:socket, os, errno)
        when {os, errno} in [linux: 99, darwin: 49, freebsd: 49, nt: 10_049],
        do: "Set if_addr to an address of this host, or remove it"
 
+  # WSAEACCES and WSAEADDRINUSE
   defp by_os(:socket, :nt, errno) when errno in [10_013, 10_048] do
     "Check whether another program holds the port: on Windows, Cluster.Strategy.Gossip doesn't share it. " <>
       "Then look for it in `netsh interface ipv4 show excludedportrange protocol=udp`"

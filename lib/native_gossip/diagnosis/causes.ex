@@ -4,19 +4,21 @@ defmodule NativeGossip.Diagnosis.Causes do
   # peer has a problem at all, and since when, is the core's decision: readers ask only for facts of that age.
   # While the application is stopped, nothing is known.
 
-  # Strangers who try to connect leave facts too.
+  # Any node that tries to connect can add a fact, so the table needs a limit.
   @max_facts 4_000
 
   @typedoc """
-  What Erlang said about the last `:attempt` and the last `:ending`, that `:global` stepped in, or what a probe found out
-  about an `:unreachable` or `:unstable` peer.
+    * `:attempt`: what Erlang said about the last attempt to connect (`t:attempt/0`); nil once the node connects
+    * `:ending`: the reason of the last :nodedown
+    * `:global`: true if `global` logged that it disconnected the node
+    * `:unreachable`, `:unstable`: the result of the last probe for that problem
   """
   @type kind :: :attempt | :ending | :global | :unreachable | :unstable
 
   @typedoc "The code of a finding if Erlang has proved it, and Erlang's own words. Either may be nil."
   @type attempt :: {proven :: atom, said :: term}
 
-  # Attempts come at least every 35 s.
+  # A failing peer is dialled at least every 35 s, so a fact that still holds is renewed within this time.
   @default_age_ms 60_000
 
   @spec new() :: :ets.table()
@@ -31,7 +33,7 @@ defmodule NativeGossip.Diagnosis.Causes do
     ArgumentError -> :ok
   end
 
-  @doc "Returns nil unless the fact is this young."
+  @doc "Returns the fact, or nil if there is none or it is older than `max_age_ms`."
   @spec get(node | String.t(), kind, max_age_ms :: integer) :: term
   def get(node, kind, max_age_ms \\ @default_age_ms) do
     {fact, at} = :ets.lookup_element(__MODULE__, {"#{node}", kind}, 2)
@@ -41,8 +43,12 @@ defmodule NativeGossip.Diagnosis.Causes do
   end
 
   @spec last_attempt(node | String.t(), max_age_ms :: integer) :: attempt
-  def last_attempt(node, max_age_ms \\ @default_age_ms),
-    do: get(node, :attempt, max_age_ms) || {nil, nil}
+  def last_attempt(node, max_age_ms \\ @default_age_ms) do
+    case get(node, :attempt, max_age_ms) do
+      nil -> {nil, nil}
+      attempt -> attempt
+    end
+  end
 
   defp now, do: System.monotonic_time(:millisecond)
 end

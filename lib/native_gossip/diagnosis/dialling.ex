@@ -13,7 +13,7 @@ defmodule NativeGossip.Diagnosis.Dialling do
     * `ours`, `domain`: the name of this node, and whether it is short or long. Both are nil if it has none
     * `allowed`: the list of `:net_kernel.allow/1`
     * `epmd`: the module that finds nodes
-    * `heard`: where a doctor outside the cluster has heard the node by itself
+    * `heard`: the addresses and the port in the other node's heartbeats, if a doctor without a topology received them
   """
   @type t :: %__MODULE__{
           ours: node | nil,
@@ -49,7 +49,7 @@ defmodule NativeGossip.Diagnosis.Dialling do
   defp carrier("inet6_tls"), do: {:inet6, :tls}
   defp carrier(other), do: {if(other =~ "6", do: :inet6, else: :inet), :other}
 
-  # `erl` makes this argument of ERL_EPMD_PORT.
+  # `erl` turns ERL_EPMD_PORT into this argument.
   defp epmd_port do
     case :init.get_argument(:epmd_port) do
       {:ok, [[port | _] | _]} -> List.to_integer(port)

@@ -8,7 +8,8 @@ defmodule NativeGossip.Diagnosis.EventRules do
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.Event
 
-  # How the heartbeats of a cluster with another secret are refused.
+  # How the heartbeats of a cluster with another secret are refused. If this node has peers, its own secret is right, so
+  # these are only an info.
   @foreign [:undecryptable, :unsealed, :signature, :malformed]
 
   @spec level(Event.name(), fields :: map) :: :debug | :info | :warning

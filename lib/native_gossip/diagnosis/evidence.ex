@@ -1,6 +1,7 @@
 defmodule NativeGossip.Diagnosis.Evidence do
   @moduledoc false
-  # What was seen of a connection. A reader who knows the cluster finds causes in it that no rule could.
+  # Adds the details of a failed attempt to its finding. A reader who knows the cluster may see a cause in them that no
+  # rule could.
 
   alias NativeGossip.Finding
   alias NativeGossip.Diagnosis.Template
@@ -15,7 +16,8 @@ defmodule NativeGossip.Diagnosis.Evidence do
         finding
 
       parts ->
-        %{finding | seen: "#{finding.seen} (#{Template.fill(Enum.join(parts, "; "), facts)})"}
+        evidence = parts |> Enum.join("; ") |> Template.fill(facts)
+        %{finding | seen: "#{finding.seen} (#{evidence})"}
     end
   end
 
@@ -48,7 +50,10 @@ defmodule NativeGossip.Diagnosis.Evidence do
   defp target(%{epmd_port: port}) when port != nil, do: "{epmd}"
   defp target(_facts), do: "{host}"
 
-  @doc "The interface that leads to another host. Connecting a UDP socket sends nothing; it closes with the caller."
+  @doc """
+  The name of the interface that the route to another host takes. Connecting a UDP socket makes the OS choose the route,
+  and sends nothing. The socket closes when the calling process ends.
+  """
   @spec route(:inet.ip_address()) :: String.t() | nil
   def route(address) do
     family = Address.family(address)

@@ -9,8 +9,8 @@ defmodule NativeGossip.Diagnosis.Handshake do
   alias NativeGossip.Otp
   alias NativeGossip.Topology.Distribution
 
-  # With this node's own name, the other side would end a connection that it has to this node. It makes an atom of the
-  # name, so this one never changes.
+  # The probe needs a name of its own: given this node's name, the other node would end a connection that it has to this
+  # node. The other node makes an atom of the name, so it is the same for all probes.
   @name "native_gossip_probe"
 
   # Flags of the distribution protocol. With `@digest_25`, a node says that it has all of `@flags_25`.
@@ -21,7 +21,7 @@ defmodule NativeGossip.Diagnosis.Handshake do
   # A challenge follows these statuses.
   @accepting ["sok", "sok_simultaneous"]
 
-  # These are about the name of the probe, so this node may get another one.
+  # These statuses refuse the probe's name. This node's name may still be accepted, so they aren't obstacles.
   @refusing ["snok", "snot_allowed", "salive"]
 
   @tls_alert <<21, 3>>
@@ -32,24 +32,12 @@ defmodule NativeGossip.Diagnosis.Handshake do
   @doc "Returns `:ok` or the obstacle, with the facts so far."
   @spec run(node, Dialling.t(), facts :: map) :: {atom, map}
   def run(node, %Dialling{carrier: {_family, transport}} = dialling, facts) do
-    case Tcp.connect(
-           {facts.address, facts.port},
-           Distribution.connect_options(),
-           facts.timeout_ms
-         ) do
+    endpoint = {facts.address, facts.port}
+
+    case Tcp.connect(endpoint, Distribution.connect_options(), facts.timeout_ms) do
       {:ok, socket} ->
         send_name(socket, dialling.ours)
-
-        case judge_status(receive_packet(socket, facts.timeout_ms), transport) do
-          :challenge_follows ->
-            judge_challenge(receive_packet(socket, facts.timeout_ms), node, facts)
-
-          {:refused_as, status} ->
-            {:ok, %{facts | status: status}}
-
-          cause ->
-            {cause, facts}
-        end
+        read_answers(socket, node, transport, facts)
 
       :refused ->
         {:port_refused, facts}
@@ -74,6 +62,14 @@ defmodule NativeGossip.Diagnosis.Handshake do
     :ok
   end
 
+  defp read_answers(socket, node, transport, facts) do
+    case judge_status(receive_packet(socket, facts.timeout_ms), transport) do
+      :challenge_follows -> judge_challenge(receive_packet(socket, facts.timeout_ms), node, facts)
+      {:refused_as, status} -> {:ok, %{facts | status: status}}
+      cause -> {cause, facts}
+    end
+  end
+
   defp receive_packet(socket, timeout) do
     case :gen_tcp.recv(socket, 2, timeout) do
       {:ok, @tls_alert} -> :tls
@@ -83,9 +79,10 @@ defmodule NativeGossip.Diagnosis.Handshake do
     end
   end
 
+  # The first argument is the other node's answer, and the second is this node's transport.
   defp judge_status(:tls, :tcp), do: :tls_there
 
-  # Without this node's certificate, the probe learns nothing from a TLS handshake.
+  # Without this node's certificate, the probe would learn nothing from a TLS handshake, so it stops here.
   defp judge_status(:tls, _transport), do: :ok
 
   defp judge_status({:ok, status}, :tls) when status in @accepting or status in @refusing,
@@ -109,7 +106,7 @@ defmodule NativeGossip.Diagnosis.Handshake do
 
     cond do
       name != Atom.to_string(node) -> {:other_node, facts}
-      not has?(expand(flags), Otp.handshake_flags().mandatory) -> {:old_release, facts}
+      not has?(expand_digest(flags), Otp.handshake_flags().mandatory) -> {:old_release, facts}
       true -> {:ok, facts}
     end
   end
@@ -118,7 +115,7 @@ defmodule NativeGossip.Diagnosis.Handshake do
   defp judge_challenge({:error, _closed}, _node, facts), do: {:ok, facts}
   defp judge_challenge(_foreign, _node, facts), do: {:not_a_node, facts}
 
-  defp expand(flags), do: if(has?(flags, @digest_25), do: flags ||| @flags_25, else: flags)
+  defp expand_digest(flags), do: if(has?(flags, @digest_25), do: flags ||| @flags_25, else: flags)
 
   defp has?(flags, wanted), do: (flags &&& wanted) == wanted
 end

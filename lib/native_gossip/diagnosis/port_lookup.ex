@@ -10,7 +10,7 @@ defmodule NativeGossip.Diagnosis.PortLookup do
   @port_answer ?w
   @names_request ?n
 
-  # In bytes. The answer comes from the network.
+  # In bytes. The answer comes from the network, so its length needs a limit.
   @longest_answer 16_384
 
   @listed_names 8
@@ -21,7 +21,8 @@ defmodule NativeGossip.Diagnosis.PortLookup do
 
   def run(%Dialling{epmd: module} = dialling, facts)
       when module in [:erl_epmd, NativeGossip.Epmd] do
-    # From -erl_epmd_port or, since OTP 27.2, the configuration of kernel.
+    # If this node has a fixed port, Erlang dials all nodes on it and asks no epmd. That port comes from -erl_epmd_port or,
+    # since OTP 27.2, from the configuration of kernel.
     case :erl_epmd.listen_port_please(~c"#{facts.name}", ~c"#{facts.host}") do
       {:ok, 0} -> ask_epmd(%{facts | epmd_port: dialling.epmd_port})
       {:ok, port} -> {:ok, %{facts | port: port, fixed_port?: true}}
@@ -29,9 +30,9 @@ defmodule NativeGossip.Diagnosis.PortLookup do
   end
 
   def run(%Dialling{epmd: module}, facts) do
-    case Deadline.within(facts.timeout_ms, fn ->
-           module.port_please(~c"#{facts.name}", facts.address)
-         end) do
+    ask_module = fn -> module.port_please(~c"#{facts.name}", facts.address) end
+
+    case Deadline.within(facts.timeout_ms, ask_module) do
       {:port, port, _version} -> {:ok, %{facts | port: port}}
       {:error, reason} -> {:epmd_module, %{facts | epmd_module: module, reason: reason}}
       other -> {:epmd_module, %{facts | epmd_module: module, reason: other}}

@@ -8,10 +8,11 @@ defmodule NativeGossip.Diagnosis.Prober do
   alias NativeGossip.Diagnosis.{Causes, Rules, Snapshot}
   alias NativeGossip.Topology.{Entry, Reporter, Throttle}
 
-  # Erlang may give its reason with the next attempt, or that attempt may succeed.
+  # A probe that finds no cause is repeated after this time. By then, the next attempt may have succeeded, or Erlang may
+  # have given its reason.
   @second_look_ms 5_000
 
-  # Nodes whose pauses between log lines are remembered.
+  # The most nodes that `log` holds. When it is full, it starts over.
   @max_nodes 1_000
 
   # `log` has the state of `Throttle` for each node.
@@ -21,7 +22,7 @@ defmodule NativeGossip.Diagnosis.Prober do
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
-  @doc "Probes a peer that has this problem, or none."
+  @doc "Probes a peer. `problem` is what the core says about its connection, or nil if nothing is wrong."
   @spec probe(Peer.t(), problem :: :unreachable | :unstable | nil, [Probe.option()]) ::
           Probe.Result.t()
   def probe(peer, problem, options \\ []) do
@@ -47,6 +48,7 @@ defmodule NativeGossip.Diagnosis.Prober do
   end
 
   def handle_cast({:found, %{node: node} = result, new_problem?}, state) do
+    # A new problem is logged even if it has the same cause as the last one.
     history = if new_problem?, do: Throttle.forget_state(state.log[node]), else: state.log[node]
     {log?, history} = Throttle.check(history, result.cause)
     if log?, do: Reporter.report(state.entry, {:connect_failed, %{node: node, probe: result}})
@@ -55,25 +57,37 @@ defmodule NativeGossip.Diagnosis.Prober do
     {:noreply, %{state | log: Map.put(log, node, history)}}
   end
 
-  # A probe only explains connections that Erlang makes, which a custom `connect` may or may not ask for.
+  # A probe only explains connections that Erlang makes, and a custom `connect` may use another transport. There are two
+  # signs that it doesn't. `connect` or `list_nodes` is Erlang's own, so the topology is about Erlang's connections. Or
+  # `Witness` has recorded a failed attempt: Erlang dialled the node, or `connect` crashed, which a probe reports too.
   defp dialled_by_erlang?(%Entry{cluster: cluster}, name) do
     modules =
       for {module, _function, _arguments} <- [cluster.connect, cluster.list_nodes], do: module
 
-    Enum.any?(modules, &(&1 in [:net_kernel, :erlang, Node])) or Causes.get(name, :attempt) != nil
+    uses_erlang? = Enum.any?(modules, &(&1 in [:net_kernel, :erlang, Node]))
+    uses_erlang? or Causes.get(name, :attempt) != nil
   end
 
   # The peer may connect or restart during the probe, so its problem is looked up before and after.
   defp examine(entry, name, prober) do
-    with %{^name => before} <- failing(entry),
-         result = probe_patiently(before.peer, before.problem),
-         %{^name => later} = failing <- failing(entry),
-         true <- explains?(result, before, later) do
-      Causes.put(name, later.problem, result)
+    case Map.fetch(failing(entry), name) do
+      {:ok, before} ->
+        result = probe_with_retry(before.peer, before.problem)
+        failing = failing(entry)
+        later = failing[name]
+        if explains?(result, before, later), do: record(result, later, failing, prober)
 
-      if not Rules.side_effect?(result, failing) do
-        GenServer.cast(prober, {:found, result, later.probe == nil})
-      end
+      :error ->
+        nil
+    end
+  end
+
+  defp record(result, failure, failing, prober) do
+    Causes.put(failure.peer.name, failure.problem, result)
+
+    if not Rules.side_effect?(result, failing) do
+      new_problem? = failure.probe == nil
+      GenServer.cast(prober, {:found, result, new_problem?})
     end
   end
 
@@ -84,13 +98,17 @@ defmodule NativeGossip.Diagnosis.Prober do
     end
   end
 
-  # A node without a name has an event of its own.
+  defp explains?(_result, _before, nil = _no_longer_failing), do: false
+
   defp explains?(result, before, later) do
+    # A problem that began during the probe is a new one, even if it is of the same kind.
     same_problem? = later.problem == before.problem and later.lasted_ms >= result.facts.took_ms
+
+    # `:connected` is no obstacle, and `:not_alive` has an event of its own.
     same_problem? and result.cause not in [:connected, :not_alive]
   end
 
-  defp probe_patiently(peer, problem) do
+  defp probe_with_retry(peer, problem) do
     case probe(peer, problem) do
       %{cause: :unknown} ->
         Process.sleep(@second_look_ms)

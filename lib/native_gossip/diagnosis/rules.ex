@@ -25,10 +25,11 @@ defmodule NativeGossip.Diagnosis.Rules do
           alone?: boolean
         }
 
-  # While one pair can't connect, `global` cuts more often than this.
+  # While one pair can't connect, `global` cuts connections more often than this. So after this long without a cut, the
+  # problem is over.
   @between_cuts_ms 15_000
 
-  # As many as the core reports for each problem.
+  # The most findings about hidden nodes. The core has the same limit for each of its problems.
   @max_hidden 32
 
   @doc "The open findings of a topology. `warnings` are the events that still apply."
@@ -61,7 +62,8 @@ defmodule NativeGossip.Diagnosis.Rules do
     end
   end
 
-  # The core knows better whether a twin is still there. Its first heartbeat may look like a recording.
+  # A *twin* is another node with this node's name. The core knows whether it is still there, so `of_twin/2` reports it and
+  # its refused packets are left out. They include `:replayed`, because its first heartbeat may look like a recording.
   defp from_twin?(:twin, _last_refused), do: true
 
   defp from_twin?(:replayed, %{replayed: %{source: {host, _}}, twin: %{source: {host, _}}}),
@@ -92,7 +94,7 @@ defmodule NativeGossip.Diagnosis.Rules do
 
   defp of_hidden([]), do: []
 
-  # All connections of a hidden node are hidden, which isn't the peers' doing.
+  # If this node is hidden, all its peers look hidden too. The finding is then about this node.
   defp of_hidden(peers) do
     names = if Otp.hidden?(), do: ["#{node()}"], else: Enum.take(peers, @max_hidden)
     Enum.map(names, &Finding.new(:hidden, node: &1))

@@ -43,7 +43,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     %{
       status: Native.status(native),
       peers: if(wanted == :peers, do: Native.peers(native), else: []),
-      # Hidden nodes that weren't heard are consoles and tools.
+      # Hidden nodes that send no heartbeats are consoles and tools, so they are left out.
       hidden: Enum.filter(hidden, &(Native.place(native, &1) != nil))
     }
   end
@@ -66,19 +66,20 @@ defmodule NativeGossip.Diagnosis.Snapshot do
       alone?: fields.heard == 0
     }
 
+    peers =
+      for peer <- reading.peers do
+        Peer.new(peer, failing[peer.name][:probe], peer.name in reading.hidden)
+      end
+
     %{
       status: %{status | findings: Rules.of_topology(status, facts, warnings)},
-      peers:
-        Enum.map(
-          reading.peers,
-          &Peer.new(&1, failing[&1.name][:probe], &1.name in reading.hidden)
-        ),
+      peers: peers,
       failing: failing,
       unconnected: fields.unconnected
     }
   end
 
-  # The NIF returns these three as keyword lists.
+  # The NIF returns `counters`, `last_refused` and `peers` as keyword lists.
   defp status(fields, topology) do
     %{
       struct(Status, fields)
@@ -89,7 +90,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     }
   end
 
-  # A probe that is older than the problem was about another one.
+  # A probe that is older than the problem was about an earlier problem, so it doesn't count.
   defp with_probe(%{peer: peer} = problem) do
     probe = Causes.get(peer.name, problem.problem, problem.lasted_ms)
     Map.merge(problem, %{probe: probe, peer: Peer.new(peer, probe, false)})

@@ -1,7 +1,8 @@
 defmodule NativeGossip.Diagnosis.Steps do
   @moduledoc false
   # Takes the steps that Erlang takes to reach a node: its address, its port, and the start of the handshake.
-  # Each step returns `:ok` or its obstacle, with the facts of the probe so far.
+  # Each step returns `:ok` or its *obstacle*, which is the code of a finding, with the facts of the probe so far.
+  # A *walk* takes the steps in order, and stops at the first obstacle.
 
   alias NativeGossip.Diagnosis.{Dialling, Evidence, Handshake, PortLookup}
   alias NativeGossip.Options.Address
@@ -17,7 +18,7 @@ defmodule NativeGossip.Diagnosis.Steps do
     resolver = if Directory.resolving() != [], do: dialling.epmd
     facts = %{facts | family: family, proto_dist: Distribution.proto_dist(), resolver: resolver}
     target = %Dialler{name: ~c"#{facts.name}", host: ~c"#{facts.host}", family: family}
-    place = dialling.heard || place(target, resolver)
+    place = if dialling.heard, do: dialling.heard, else: place(target, resolver)
 
     case candidates(target, place) do
       [] -> walk_by_name(node, dialling, facts, target, place)
@@ -36,6 +37,7 @@ defmodule NativeGossip.Diagnosis.Steps do
 
   ## A node that `resolve` has addresses for
 
+  # What the node's heartbeats say about its addresses and its port. A dial only uses that with our epmd module.
   defp place(target, NativeGossip.Epmd) do
     case Dialler.heard(target) do
       {_entry, place} -> place
@@ -104,7 +106,8 @@ defmodule NativeGossip.Diagnosis.Steps do
     end
   end
 
-  # Of a heard node, `resolve` knows no more than the resolver here.
+  # A node with a place only gets here if it has no candidates. `NativeGossip.Epmd` would find none either, so this asks
+  # the resolver directly.
   defp look_up(target, module, place) do
     _ = Code.ensure_loaded(module)
 
@@ -128,7 +131,7 @@ defmodule NativeGossip.Diagnosis.Steps do
     end
   end
 
-  # An address of the carrier's family would have been a candidate.
+  # An address of the carrier's family would have been a candidate. There was none, so any address is of the other family.
   defp proves_other_family?(place), do: place != nil and place.addresses != []
 
   # Only signed heartbeats name a port.

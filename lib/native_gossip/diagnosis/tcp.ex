@@ -1,6 +1,6 @@
 defmodule NativeGossip.Diagnosis.Tcp do
   @moduledoc false
-  # Opens the connections of a probe, and tells the ways apart in which that fails.
+  # Opens the connections of a probe, and classifies their errors.
 
   alias NativeGossip.Options.Address
   alias NativeGossip.Otp

@@ -1,6 +1,6 @@
 defmodule NativeGossip.Diagnosis.Template do
   @moduledoc false
-  # Fills the facts of a finding into its sentence, where they stand in braces. Their names decide how they are written.
+  # Replaces each `{name}` in a finding's sentence with that fact. The name and the type of a fact decide its format.
 
   alias NativeGossip.Output.Words
 

@@ -2,7 +2,9 @@ defmodule NativeGossip.Doctor.Exchange do
   @moduledoc false
   # The doctor's test packets. One doctor asks by multicast and by unicast, and another answers which of them arrived.
   #
-  # A packet is a heartbeat without a node, and as long as a sealed one, so every strategy ignores it, the stock one too.
+  # A packet is a heartbeat without a node, and has the length of a sealed one. So every strategy ignores it, including
+  # the stock one.
+  #
   # An answer is no longer than its question, so it can't amplify an attack. It comes from the topology's port, so a
   # firewall that lets the question out lets it in.
 
@@ -13,7 +15,7 @@ defmodule NativeGossip.Doctor.Exchange do
   # The external format of %{"native_gossip_doctor" => <<kind, tag::128>>}, up to the kind.
   @prefix <<"heartbeat::", 131, ?t, 1::32, ?m, 20::32, "native_gossip_doctor", ?m, 17::32>>
 
-  # The kinds of packets.
+  # The kinds of packets: the test of `send_to_self/2`, two questions, and three answers.
   @echo 0
   @by_group 1
   @by_unicast 2
@@ -26,7 +28,7 @@ defmodule NativeGossip.Doctor.Exchange do
   @round_ms 100
   @last_answer_ms 500
 
-  # Tags and doctors that the answering side remembers.
+  # How many tags and doctors the answering side remembers.
   @remembered 64
 
   @type result :: %{
@@ -66,19 +68,16 @@ defmodule NativeGossip.Doctor.Exchange do
     with {:ok, address} <-
            :inet.getaddr(String.to_charlist(host), Address.family(options.multicast_addr)),
          {:ok, socket} <- TestSocket.open(options) do
-      # A tag is this id, and the number of the round.
+      # Each question has a *tag*, which its answer repeats: this id, and the number of the round.
       test_id = :crypto.strong_rand_bytes(15)
 
       sent =
-        Enum.map(
-          1..@rounds,
-          &send_round(socket, <<test_id::binary, &1>>, address, options, interfaces)
-        )
+        for round <- 1..@rounds do
+          send_round(socket, <<test_id::binary, round>>, address, options, interfaces)
+        end
 
-      evaluate(
-        %{result | address: address, sent: List.last(sent)},
-        collect_answers(socket, test_id)
-      )
+      answers = collect_answers(socket, test_id)
+      evaluate(%{result | address: address, sent: List.last(sent)}, answers)
     else
       {:error, reason} -> %{result | sent: {:error, reason}}
     end
@@ -118,7 +117,7 @@ defmodule NativeGossip.Doctor.Exchange do
   defp got_multicast?(%{kind: @got_group} = answer, address), do: answer.address == address
   defp got_multicast?(answer, _address), do: answer.kind == @got_both
 
-  # Questions before the other doctor started, or after it stopped, weren't lost.
+  # Questions before the other doctor started, or after it stopped, weren't lost. So only gaps between answers count.
   defp gaps([]), do: 0
   defp gaps(rounds), do: Enum.max(rounds) - Enum.min(rounds) + 1 - length(rounds)
 

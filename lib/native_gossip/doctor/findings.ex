@@ -33,7 +33,7 @@ defmodule NativeGossip.Doctor.Findings do
     if facts.guessed?, do: {without_guesses(findings), notes}, else: {findings, notes}
   end
 
-  # A doctor outside a node also hears the node that is alone.
+  # A doctor outside a node also hears the node on its own host. If it hears no other, that node is alone.
   defp alone?(%{status: %{node: nil}, nodes: [only]}), do: local?(only)
   defp alone?(%{nodes: peers}), do: peers == []
 
@@ -44,7 +44,7 @@ defmodule NativeGossip.Doctor.Findings do
     Rules.advice?(finding) or (not alone? and of_other_cluster?(finding))
   end
 
-  # The status lowers the level of refusals that it puts down to another cluster.
+  # The status lowers the level of refusals that it attributes to another cluster, so their level differs from the table's.
   defp of_other_cluster?(%{facts: %{cause: _refusal}} = finding),
     do: finding.level != Table.level(finding.code)
 
@@ -80,34 +80,28 @@ defmodule NativeGossip.Doctor.Findings do
   ## Interfaces
 
   defp of_interfaces(facts) do
+    target = facts.status.socket.target
     hears_other_hosts? = not Enum.all?(facts.nodes, &local?/1)
-
-    Enum.flat_map(
-      needed_interfaces(facts),
-      &of_interface(&1, facts.status.socket.target, hears_other_hosts?)
-    )
+    Enum.flat_map(needed_interfaces(facts), &of_interface(&1, target, hears_other_hosts?))
   end
 
-  # As for a node, one interface that works may be enough.
+  # Like a node, the doctor ignores broken interfaces if another one works and `warn_interfaces` is off.
   defp needed_interfaces(%{interfaces: interfaces, options: options}) do
     working = Enum.filter(interfaces, &(&1.echo in [:heard, :untested]))
     if working == [] or options.warn_interfaces, do: interfaces, else: working
   end
 
   defp of_interface(%{echo: {:unsent, posix}} = interface, target, _hears_other_hosts?) do
-    [
-      Finding.new(:send_by,
-        target: target,
-        interface: interface,
-        text: inspect(posix),
-        posix: posix
-      )
-    ]
+    details = [target: target, interface: interface, text: inspect(posix), posix: posix]
+    [Finding.new(:send_by, details)]
   end
 
-  # With `broadcast_only`, the interface has the target's address. Not every system returns a broadcast to its sender.
+  # Not every system returns a broadcast to its sender, so a missing echo is harmless if other hosts are heard.
   defp of_interface(%{echo: :unheard} = interface, {group, _port}, hears_other_hosts?) do
-    if hears_other_hosts? and interface.address == group do
+    # With `broadcast_only`, `Examination` gives the interface the target's address.
+    broadcast? = interface.address == group
+
+    if broadcast? and hears_other_hosts? do
       []
     else
       [Finding.new(:no_echo, group: group, interface: interface)]
@@ -122,7 +116,8 @@ defmodule NativeGossip.Doctor.Findings do
 
   ## Names
 
-  # A node only warns after a minute, which is longer than the doctor listens.
+  # A node only warns about a shared name after a minute, which is longer than the doctor listens. So this looks at the
+  # peers instead of the status.
   defp of_twins(facts) do
     for peer <- facts.nodes, peer.shared_ms != nil and peer.shared_ms <= 1_000 * facts.seconds do
       Finding.new(:name_shared, node: peer.name)
@@ -147,13 +142,15 @@ defmodule NativeGossip.Doctor.Findings do
     |> Enum.flat_map(&Rules.of_probe(&1, facts.failing))
   end
 
-  # A VM without a name lacks the nodes' flags, so they may all use TLS, or all run without epmd.
+  # A VM without a name doesn't know the nodes' flags. They may all use TLS, or all run without epmd, so these causes prove
+  # nothing.
   defp uncertain_causes(%{ours: nil} = facts) do
     if runs_without_epmd?(facts), do: [:tls_there, :epmd_refused], else: [:tls_there]
   end
 
   defp uncertain_causes(_on_a_node), do: []
 
+  # If even a node on this host has no epmd, the cluster probably doesn't use one.
   defp runs_without_epmd?(facts) do
     refused = for %{cause: :epmd_refused, node: node} <- facts.probes, do: Atom.to_string(node)
     Enum.any?(facts.nodes, &(&1.name in refused and local?(&1)))

@@ -51,7 +51,10 @@ defmodule NativeGossip.Doctor.Listener do
     end
   end
 
-  @doc "Sends a test packet by an interface. A running topology does that with each heartbeat, and has its own finding."
+  @doc """
+  Tests whether a packet that is sent on an interface comes back. A running topology tests that with each heartbeat and
+  reports its own finding, so the result is then `:untested`.
+  """
   @spec echo(t, Status.membership()) :: echo
   def echo({:running, _entry}, _membership), do: :untested
 

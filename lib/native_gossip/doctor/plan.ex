@@ -80,7 +80,7 @@ defmodule NativeGossip.Doctor.Plan do
 
   defp running_with(%{entry: nil}, _options), do: nil
 
-  # With other options, the doctor would hear other nodes than the running topology does.
+  # With other options, the doctor would hear other nodes than the running topology does. It then needs a loop of its own.
   defp running_with(topology, options) do
     if options == Options.validate!(topology.config, topology.name), do: topology.entry
   end

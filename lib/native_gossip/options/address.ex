@@ -7,9 +7,9 @@ defmodule NativeGossip.Options.Address do
   @doc """
   Parses an IPv4 or IPv6 address, given as a tuple or a string.
 
-  Short forms such as `"127.1"` are valid because the stock strategy accepts them; `:inet.parse_strict_address/1` as
-  `parse_string` refuses them. An IPv4-mapped IPv6 address becomes IPv4, as an IPv6 socket can't reach it. A zone
-  (`%eth0`) is refused, as the tuple has no place for it.
+  Short forms such as `"127.1"` are valid because the stock strategy accepts them. To refuse them, pass
+  `:inet.parse_strict_address/1` as `parse_string`. An IPv4-mapped IPv6 address becomes IPv4, because an IPv6 socket can't
+  reach it. A zone (`%eth0`) is refused, because the tuple can't hold it.
 
       iex> NativeGossip.Options.Address.parse("127.1")
       {:ok, {127, 0, 0, 1}}
@@ -59,6 +59,7 @@ defmodule NativeGossip.Options.Address do
   def multicast?({first, _, _, _}), do: first in 224..239
   def multicast?(address), do: elem(address, 0) in 0xFF00..0xFFFF
 
+  @doc "Whether this is a link-local IPv6 address. Always false for IPv4."
   @spec link_local?(:inet.ip_address()) :: boolean
   def link_local?(address), do: elem(address, 0) in 0xFE80..0xFEBF
 
@@ -75,6 +76,7 @@ defmodule NativeGossip.Options.Address do
 
   def on_link?(_ipv6), do: false
 
+  # The properties of an interface list each address directly before its netmask.
   defp subnets do
     for {_name, properties} <- getifaddrs(),
         [addr: {_, _, _, _} = address, netmask: mask] <- Enum.chunk_every(properties, 2, 1),

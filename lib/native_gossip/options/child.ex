@@ -37,7 +37,8 @@ defmodule NativeGossip.Options.Child do
     Keyword.merge(defaults, Keyword.drop(given, @ignored_without_secret))
   end
 
-  # Only the label keeps two projects on one machine apart.
+  # Without a secret, only the option `cluster` keeps two projects on one machine apart. So it defaults to the name of the
+  # calling application.
   defp default_label do
     case :application.get_application() do
       {:ok, application} -> [cluster: Atom.to_string(application)]
@@ -75,7 +76,7 @@ defmodule NativeGossip.Options.Child do
   ## With a secret
 
   defp for_the_network(given) do
-    # An environment variable that isn't set gives nil.
+    # An environment variable that isn't set gives nil, which must not override the default.
     given = List.delete(given, {:multicast_if, nil})
     multicast = if broadcast?(given), do: [], else: multicast_defaults(given)
     Keyword.merge([authentication: :required, resolve: true] ++ multicast, given)

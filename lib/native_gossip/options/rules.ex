@@ -42,21 +42,17 @@ defmodule NativeGossip.Options.Rules do
 
   defp wrong_target(_options), do: []
 
-  # A topology has one socket, which speaks one family. Link-local addresses need a zone, for which an address has no
-  # place; among the interfaces of this host they are unambiguous without it.
+  # A topology has one socket, so all addresses must be of one family. A link-local address needs a zone, which a tuple
+  # can't hold. It is only valid in `multicast_if`, where it identifies an interface of this host without one.
   defp wrong_address({name, address}, group) do
     cond do
       Address.family(address) != Address.family(group) ->
-        [
-          {name, "an address of the same family as multicast_addr (#{Words.address(group)})",
-           Words.address(address)}
-        ]
+        expected = "an address of the same family as multicast_addr (#{Words.address(group)})"
+        [{name, expected, Words.address(address)}]
 
       name != :multicast_if and Address.link_local?(address) ->
-        [
-          {name, "an address that isn't link-local, as fe80::/10 needs a zone",
-           Words.address(address)}
-        ]
+        expected = "an address that isn't link-local, as fe80::/10 needs a zone"
+        [{name, expected, Words.address(address)}]
 
       true ->
         []
@@ -95,7 +91,7 @@ defmodule NativeGossip.Options.Rules do
     |> Enum.map(&{:option_warning, &1})
   end
 
-  # System.get_env/1 returns nil if the variable isn't set.
+  # An explicit `secret: nil` usually comes from System.get_env/1 and a variable that isn't set, so it gets a warning.
   defp secret_unset(options, config) do
     cond do
       Keyword.fetch(config, :secret) != {:ok, nil} ->
@@ -130,7 +126,7 @@ defmodule NativeGossip.Options.Rules do
     end
   end
 
-  # Random bytes may contain anything.
+  # A secret of random bytes may contain whitespace by chance, so only valid text is checked.
   defp texts(secrets), do: Enum.filter(secrets, &String.valid?/1)
 
   defp broadcast_to_group(%{multicast_addr: target} = options) do

@@ -107,7 +107,7 @@ defmodule NativeGossip.Options.Type do
 
   def parse(:label, given), do: check(given, text?(given))
 
-  # The name of a node has one @, which a wildcard may stand for.
+  # A node name has one @, so a pattern needs either that or a wildcard that can match it.
   def parse(:pattern, given) do
     check(given, text?(given) and given =~ ~r/\A([^@\s]+@[^@\s]+|[^@\s]*[*?][^@\s]*)\z/u)
   end
@@ -139,7 +139,7 @@ defmodule NativeGossip.Options.Type do
     end
   end
 
-  # `NativeGossip.readiness/1` has a count for each secret that was given.
+  # Repeated secrets stay, because `NativeGossip.readiness/1` has a count for each one that was given.
   defp without_repeats(:secret, secrets), do: secrets
   defp without_repeats(_type, values), do: Enum.uniq(values)
 

@@ -23,6 +23,9 @@ defmodule NativeGossip.Output.Html do
   def render({:safe, html}), do: html
   def render(list) when is_list(list), do: Enum.map(list, &render/1)
 
-  def render(text),
-    do: String.replace(Words.printable("#{text}"), ~w(& < > " '), fn <<byte>> -> "&##{byte};" end)
+  def render(text) do
+    String.replace(Words.printable("#{text}"), ~w(& < > " '), &entity/1)
+  end
+
+  defp entity(<<byte>>), do: "&##{byte};"
 end

@@ -11,14 +11,17 @@ defmodule NativeGossip.Output.Json do
       ~S({"a":[1,null,true,"b"],"c":"10.0.0.5:4000"})
   """
   @spec encode(term) :: String.t()
-  def encode(term), do: term |> plain() |> value() |> IO.iodata_to_binary()
+  def encode(term), do: term |> plain() |> to_iodata() |> IO.iodata_to_binary()
 
   @doc "Prepares a term for any encoder: structs become maps, addresses strings, and other tuples lists."
   @spec plain(term) :: term
   def plain(%_{} = struct), do: struct |> Map.from_struct() |> plain()
   def plain(%{} = map), do: Map.new(map, fn {key, value} -> {key, plain(value)} end)
   def plain(list) when is_list(list), do: Enum.map(list, &plain/1)
-  def plain({selector, interface}) when selector in [:name, :address], do: plain(interface)
+
+  # The field `wanted` of a fault: an entry of `multicast_if`, which names an interface or gives its address.
+  def plain({by, interface}) when by in [:name, :address], do: plain(interface)
+
   def plain({ip, port}) when is_tuple(ip) and is_integer(port), do: Words.address({ip, port})
 
   def plain(tuple) when is_tuple(tuple) do
@@ -27,25 +30,30 @@ defmodule NativeGossip.Output.Json do
 
   def plain(other), do: other
 
-  defp value(nil), do: "null"
-  defp value(simple) when is_boolean(simple) or is_number(simple), do: to_string(simple)
-  defp value(atom) when is_atom(atom), do: value(Atom.to_string(atom))
-  defp value(list) when is_list(list), do: [?[, Enum.map_intersperse(list, ?,, &value/1), ?]]
+  defp to_iodata(nil), do: "null"
+  defp to_iodata(simple) when is_boolean(simple) or is_number(simple), do: to_string(simple)
+  defp to_iodata(atom) when is_atom(atom), do: to_iodata(Atom.to_string(atom))
 
-  defp value(%{} = map) do
-    pairs = for {key, value} <- Enum.sort(map), do: [value("#{key}"), ?:, value(value)]
+  defp to_iodata(list) when is_list(list),
+    do: [?[, Enum.map_intersperse(list, ?,, &to_iodata/1), ?]]
+
+  defp to_iodata(%{} = map) do
+    pairs = for {key, value} <- Enum.sort(map), do: [to_iodata("#{key}"), ?:, to_iodata(value)]
     [?{, Enum.intersperse(pairs, ?,), ?}]
   end
 
-  defp value(text) when is_binary(text) do
-    if String.valid?(text),
-      do: [?", for(<<character::utf8 <- text>>, into: "", do: escape(character)), ?"],
-      else: value(inspect(text))
+  defp to_iodata(text) when is_binary(text) do
+    if String.valid?(text) do
+      escaped = for <<character::utf8 <- text>>, into: "", do: escape(character)
+      [?", escaped, ?"]
+    else
+      to_iodata(inspect(text))
+    end
   end
 
   defp escape(character) when character in [?", ?\\], do: <<?\\, character>>
 
-  # JavaScript takes the last two for line breaks.
+  # Control characters, and U+2028 and U+2029, which JavaScript takes for line breaks.
   defp escape(character)
        when character < 32 or character in 127..159 or character in [0x2028, 0x2029],
        do: "\\u" <> Base.encode16(<<character::16>>)

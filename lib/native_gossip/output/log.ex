@@ -1,6 +1,6 @@
 defmodule NativeGossip.Output.Log do
   @moduledoc false
-  # Writes the log. Problems are findings, which have their own sentences. Those of the other events are here.
+  # Writes the log. Problems are findings, which have their own sentences. This module has those of all other events.
 
   import NativeGossip.Output.Words
 
@@ -17,7 +17,7 @@ defmodule NativeGossip.Output.Log do
 
   @spec write(Logger.level(), sentence :: String.t(), fields :: map, finding :: atom) :: :ok
   def write(level, sentence, %{topology: topology} = fields, finding) do
-    node = fields[:node] && to_string(fields.node)
+    node = if fields[:node], do: to_string(fields.node)
 
     Logger.log(level, "[libcluster:#{topology}] #{sentence}",
       topology: topology,
@@ -33,7 +33,7 @@ defmodule NativeGossip.Output.Log do
     "cleared: [#{code}] #{problem}"
   end
 
-  @doc "The sentence of an event that isn't a problem. The first three are the stock strategy's."
+  @doc "The sentence of an event that isn't a problem. Heartbeats and new connections use the stock strategy's words."
   @spec news(name :: atom, fields :: map) :: String.t()
   def news(:heartbeat_sent, _fields), do: "heartbeat"
 

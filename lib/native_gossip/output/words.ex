@@ -101,7 +101,7 @@ defmodule NativeGossip.Output.Words do
     end
   end
 
-  # Since OTP 28 a regex is compiled at each use, and a large map has 100,000 names.
+  # A fast path without a regex. Since OTP 28 a regex is compiled at each use, and a large map has 100,000 names.
   defp ascii?(<<byte, rest::binary>>) when byte in ?\s..?~, do: ascii?(rest)
   defp ascii?(rest), do: rest == ""
 
