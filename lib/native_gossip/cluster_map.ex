@@ -118,8 +118,9 @@ defmodule NativeGossip.ClusterMap do
 
   defp links_as_list(%{hears: nil} = node), do: node
 
-  defp links_as_list(node),
-    do: %{node | hears: node.hears |> Map.values() |> Enum.sort_by(& &1.name)}
+  defp links_as_list(node) do
+    %{node | hears: node.hears |> Map.values() |> Enum.sort_by(& &1.name)}
+  end
 
   @doc "Formats the map as one line of JSON."
   @spec json(t) :: String.t()

@@ -50,8 +50,9 @@ defmodule NativeGossip.DashboardPage do
 
   defp topologies(node) do
     for {name, _pid} <- :erpc.call(node, NativeGossip, :topologies, [], @timeout_ms),
-        uniq: true,
-        do: name
+        uniq: true do
+      name
+    end
   end
 
   defp topology(node, topology) do

@@ -42,6 +42,7 @@ defmodule NativeGossip.Doctor do
   descriptors left.
   """
   @spec run([option]) :: Report.t()
-  def run(options \\ []),
-    do: options |> Plan.new!(NativeGossip.Strategy) |> Examination.run() |> Report.new()
+  def run(options \\ []) do
+    options |> Plan.new!(NativeGossip.Strategy) |> Examination.run() |> Report.new()
+  end
 end

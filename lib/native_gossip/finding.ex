@@ -70,8 +70,9 @@ defmodule NativeGossip.Finding do
   @doc "Returns a finding of a status, a doctor's report or a map as the log prints it."
   @spec sentence(%{:code => term, :seen => term, :fix => term, optional(atom) => term}) ::
           String.t()
-  def sentence(%{code: code, seen: seen, fix: fix}),
-    do: Enum.join(["[#{code}] #{seen}", fix], ". ")
+  def sentence(%{code: code, seen: seen, fix: fix}) do
+    Enum.join(["[#{code}] #{seen}", fix], ". ")
+  end
 
   @doc false
   @spec sort([finding]) :: [finding] when finding: map

@@ -139,15 +139,18 @@ defmodule NativeGossip.Options do
   end
 
   defp if_addr(options, config) do
-    if config[:if_addr],
-      do: options.if_addr,
-      else: Address.unspecified(Address.family(options.multicast_addr))
+    if config[:if_addr] do
+      options.if_addr
+    else
+      Address.unspecified(Address.family(options.multicast_addr))
+    end
   end
 
   defp multicast_if(%{multicast_if: nil}), do: nil
 
-  defp multicast_if(%{multicast_if: interfaces}),
-    do: if(:all in interfaces, do: :all, else: interfaces)
+  defp multicast_if(%{multicast_if: interfaces}) do
+    if :all in interfaces, do: :all, else: interfaces
+  end
 
   defp warn_interfaces?(options) do
     cond do

@@ -62,8 +62,9 @@ defmodule NativeGossip.Otp do
   end
 
   defp peer({:net_address, {address, port}, _host, _protocol, _family})
-       when is_tuple(address) and is_integer(port),
-       do: {address, port}
+       when is_tuple(address) and is_integer(port) do
+    {address, port}
+  end
 
   defp peer(_other_carrier), do: nil
 
@@ -144,17 +145,20 @@ defmodule NativeGossip.Otp do
   def setup_failure({:recv_status_failed, :not_allowed}), do: :not_allowed
   def setup_failure({:check_dflags_failed, missing}), do: {:missing_flags, missing}
 
-  def setup_failure({:ssl_connect_failed, _, _, {:error, {:tls_alert, {_, text}}}}),
-    do: {:tls_alert, text}
+  def setup_failure({:ssl_connect_failed, _, _, {:error, {:tls_alert, {_, text}}}}) do
+    {:tls_alert, text}
+  end
 
-  def setup_failure({:ssl_connect_failed, _, _, {:error, reason}}) when is_tuple(reason),
-    do: {:tls_error, reason}
+  def setup_failure({:ssl_connect_failed, _, _, {:error, reason}}) when is_tuple(reason) do
+    {:tls_error, reason}
+  end
 
   def setup_failure({_step, {:error, {:tls_alert, {_, text}}}}), do: {:tls_alert, text}
 
   # With TLS 1.3, a client only learns after the handshake that its certificate was rejected.
-  def setup_failure({{:badmatch, {:error, reason}}, [{:inet_tls_dist, _, _, _} | _]}),
-    do: {:tls_closed, reason}
+  def setup_failure({{:badmatch, {:error, reason}}, [{:inet_tls_dist, _, _, _} | _]}) do
+    {:tls_closed, reason}
+  end
 
   def setup_failure(:setup_timer_timeout), do: :timeout
   def setup_failure(reason) when reason in [:normal, :shutdown, :remarked], do: :no_reason

@@ -144,8 +144,9 @@ defmodule NativeGossip.Peer do
     "#{name} #{state}, heard #{heard} from #{from}#{on(peer.interface)}, #{sends}#{link}"
   end
 
-  defp state(%{state: {:backing_off, until_ms, failures}, cause: cause}),
-    do: "backing off for #{span(until_ms)} (#{failures} failed#{because(cause)})"
+  defp state(%{state: {:backing_off, until_ms, failures}, cause: cause}) do
+    "backing off for #{span(until_ms)} (#{failures} failed#{because(cause)})"
+  end
 
   defp state(%{state: :connected, hidden: true}), do: "connected, hidden"
   defp state(%{state: state, cause: cause}), do: "#{state}#{because(cause)}"

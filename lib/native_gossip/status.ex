@@ -150,8 +150,9 @@ defmodule NativeGossip.Status do
     "#{state}, #{address(socket.address)}, #{kind} #{address(socket.target)}"
   end
 
-  defp membership(%{joined: false} = membership),
-    do: "#{interface(membership)}: not joined#{fallback(membership.broadcast)}"
+  defp membership(%{joined: false} = membership) do
+    "#{interface(membership)}: not joined#{fallback(membership.broadcast)}"
+  end
 
   defp membership(membership) do
     "#{interface(membership)}: joined, own heartbeat #{heard(membership.echo_ms)}, " <>

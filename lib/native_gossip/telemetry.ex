@@ -87,8 +87,9 @@ defmodule NativeGossip.Telemetry do
     }
   end
 
-  defp gauges_without_answer,
-    do: %{connected_peers: length(Node.list()), unconnected_peers: 0, findings: 1}
+  defp gauges_without_answer do
+    %{connected_peers: length(Node.list()), unconnected_peers: 0, findings: 1}
+  end
 
   @doc """
   Returns `Telemetry.Metrics` definitions for all events. For a dashboard, take

@@ -65,8 +65,9 @@ defmodule NativeGossip.Upgrade do
   defp format_reason({:EXIT, reason}), do: format_reason(reason)
   defp format_reason({:undef, stack}), do: Exception.format_banner(:error, :undef, stack)
 
-  defp format_reason({reason, stack}) when is_list(stack),
-    do: Exception.message(Exception.normalize(:error, reason))
+  defp format_reason({reason, stack}) when is_list(stack) do
+    Exception.message(Exception.normalize(:error, reason))
+  end
 
   defp format_reason(reason), do: Exception.format_exit(reason)
 
@@ -89,9 +90,11 @@ defmodule NativeGossip.Upgrade do
         [{supervisor, id}]
 
       nil ->
-        if Process.alive?(entry.strategy),
-          do: raise(ArgumentError, no_supervisor(entry.topology)),
-          else: []
+        if Process.alive?(entry.strategy) do
+          raise(ArgumentError, no_supervisor(entry.topology))
+        else
+          []
+        end
     end
   end
 

@@ -37,8 +37,9 @@ defmodule Mix.NativeGossip.Library do
     end
   end
 
-  defp nerves_system,
-    do: Enum.map_join(~w(ARCH CPU OS ABI), "-", &System.get_env("TARGET_#{&1}", ""))
+  defp nerves_system do
+    Enum.map_join(~w(ARCH CPU OS ABI), "-", &System.get_env("TARGET_#{&1}", ""))
+  end
 
   # The systems as Erlang, Nerves or Rust names them, and the target that Rust built the library for.
   defp targets do
@@ -69,8 +70,9 @@ defmodule Mix.NativeGossip.Library do
     end
   end
 
-  defp missing(_system, {:error, _}),
-    do: "These are the sources of native_gossip, without precompiled libraries."
+  defp missing(_system, {:error, _}) do
+    "These are the sources of native_gossip, without precompiled libraries."
+  end
 
   defp missing(system, {:ok, files}) do
     targets = Enum.sort(files -- ["SHA256SUMS"])

@@ -101,8 +101,9 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
   defp config_option(flags) do
     config =
       for {name, type} <- @config,
-          Keyword.has_key?(flags, name),
-          do: {name, value(flags, name, type)}
+          Keyword.has_key?(flags, name) do
+        {name, value(flags, name, type)}
+      end
 
     if config == [], do: [], else: [config: config]
   end

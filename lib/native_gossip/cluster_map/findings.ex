@@ -80,8 +80,9 @@ defmodule NativeGossip.ClusterMap.Findings do
   end
 
   # Among several nodes, a comparison can't tell which one has the problem. So only a finding about one node blames it.
-  defp attribute(%{nodes: [node]} = finding),
-    do: Map.merge(finding, %{seen_by: [], faulty: [node]})
+  defp attribute(%{nodes: [node]} = finding) do
+    Map.merge(finding, %{seen_by: [], faulty: [node]})
+  end
 
   defp attribute(finding), do: Map.merge(finding, %{seen_by: [], faulty: []})
 

@@ -81,8 +81,9 @@ defmodule NativeGossip.ClusterMap.Pairs do
   defp connections(nodes) do
     for node <- nodes,
         node.connected != nil,
-        into: %{},
-        do: {node.name, MapSet.new(node.connected)}
+        into: %{} do
+      {node.name, MapSet.new(node.connected)}
+    end
   end
 
   defp connected(connections, from, to) do

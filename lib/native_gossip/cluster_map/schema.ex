@@ -60,8 +60,9 @@ defmodule NativeGossip.ClusterMap.Schema do
   def read({:optional, _type}, nil), do: nil
   def read({:optional, type}, given), do: read(type, given)
 
-  def read(:string, given) when byte_size(given) > @max_text,
-    do: String.slice(given, 0, @max_text)
+  def read(:string, given) when byte_size(given) > @max_text do
+    String.slice(given, 0, @max_text)
+  end
 
   def read(:string, given) when is_binary(given), do: given
   def read(:integer, given) when is_integer(given), do: given

@@ -79,8 +79,9 @@ defmodule NativeGossip.ClusterMap.Survey do
       failure(node, :failed, inspect(reason))
   end
 
-  defp failure(node, outcome, reason),
-    do: %{name: Atom.to_string(node), outcome: outcome, answer: nil, reason: reason}
+  defp failure(node, outcome, reason) do
+    %{name: Atom.to_string(node), outcome: outcome, answer: nil, reason: reason}
+  end
 
   # A hidden node is a console or a tool, unless it runs the topology or is heard.
   defp without_tools(replies) do

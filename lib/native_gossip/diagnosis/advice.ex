@@ -19,78 +19,85 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   ## By what was seen
 
-  defp by_facts(:unknown_option, %{suggestion: option}) when option != nil,
-    do: "Did you mean #{inspect(option)}?"
+  defp by_facts(:unknown_option, %{suggestion: option}) when option != nil do
+    "Did you mean #{inspect(option)}?"
+  end
 
   defp by_facts(code, %{host_family: :inet6}) when code in [:no_interface, :loopback_only] do
     "This host only has IPv6 addresses. Set an IPv6 group, as in multicast_addr: \"ff02::4747\", " <>
       "and start all nodes with -proto_dist inet6_tcp"
   end
 
-  defp by_facts(:no_interface, %{host_family: :inet}),
-    do: "This host only has IPv4 addresses. Turn IPv6 on, or leave out the option multicast_addr"
+  defp by_facts(:no_interface, %{host_family: :inet}) do
+    "This host only has IPv4 addresses. Turn IPv6 on, or leave out the option multicast_addr"
+  end
 
-  defp by_facts(code, %{expected: true}) when code in [:send_by, :no_echo],
-    do: "Nothing to do if the seeds reach all nodes"
+  defp by_facts(code, %{expected: true}) when code in [:send_by, :no_echo] do
+    "Nothing to do if the seeds reach all nodes"
+  end
 
-  defp by_facts(:seed_unresolved, %{reason: :other_family}),
-    do:
-      "Seeds must be of the same family as multicast_addr. For IPv6, set a group such as \"ff02::4747\""
+  defp by_facts(:seed_unresolved, %{reason: :other_family}) do
+    "Seeds must be of the same family as multicast_addr. For IPv6, set a group such as \"ff02::4747\""
+  end
 
-  defp by_facts(:seed_unresolved, %{expected: true}),
-    do: "A service may not list any node yet, so the name is tried again every second"
+  defp by_facts(:seed_unresolved, %{expected: true}) do
+    "A service may not list any node yet, so the name is tried again every second"
+  end
 
-  defp by_facts(:family, %{family: :inet6}),
-    do:
-      "Give its host an IPv6 address that isn't link-local, or start all nodes without -proto_dist inet6_tcp"
+  defp by_facts(:family, %{family: :inet6}) do
+    "Give its host an IPv6 address that isn't link-local, or start all nodes without -proto_dist inet6_tcp"
+  end
 
-  defp by_facts(:family, %{link_local_only?: true}),
-    do:
-      "Give its host an address that isn't link-local. For IPv6, start all nodes with -proto_dist inet6_tcp"
+  defp by_facts(:family, %{link_local_only?: true}) do
+    "Give its host an address that isn't link-local. For IPv6, start all nodes with -proto_dist inet6_tcp"
+  end
 
   defp by_facts(:host_unreachable, %{heard?: true, on_link?: true, reason: :ehostunreach}) do
     "Check its firewall, and whether it answers ARP (`ip neigh`). If the network drops broadcasts on the way to it, " <>
       "list all hosts in the option seeds"
   end
 
-  defp by_facts(:host_unreachable, %{heard?: true}),
-    do: "Check the route, the firewalls and this node's inet_dist_connect_options"
+  defp by_facts(:host_unreachable, %{heard?: true}) do
+    "Check the route, the firewalls and this node's inet_dist_connect_options"
+  end
 
-  defp by_facts(:epmd_filtered, %{heard?: true}),
-    do: "Check that the firewalls let TCP to this port through"
+  defp by_facts(:epmd_filtered, %{heard?: true}) do
+    "Check that the firewalls let TCP to this port through"
+  end
 
-  defp by_facts(:port_filtered, %{heard?: true}),
-    do:
-      "Check that the firewalls let it through (inet_dist_listen_min and inet_dist_listen_max fix the port)"
+  defp by_facts(:port_filtered, %{heard?: true}) do
+    "Check that the firewalls let it through (inet_dist_listen_min and inet_dist_listen_max fix the port)"
+  end
 
   defp by_facts(:unstable, %{said: :net_tick_timeout}) do
     "Give all nodes the same net_ticktime. If they have it, the path may drop large packets, since heartbeats pass: " <>
       "compare the MTUs along it"
   end
 
-  defp by_facts(:gone, %{lost_ms: ms}) when ms != nil,
-    do: "Check whether it crashed, was killed, or lost its network"
+  defp by_facts(:gone, %{lost_ms: ms}) when ms != nil do
+    "Check whether it crashed, was killed, or lost its network"
+  end
 
-  defp by_facts(:twin, %{waiting: true}),
-    do:
-      "It is older, so this node waits until it is gone. Unless a deploy replaces it, rename one of them"
+  defp by_facts(:twin, %{waiting: true}) do
+    "It is older, so this node waits until it is gone. Unless a deploy replaces it, rename one of them"
+  end
 
-  defp by_facts(code, %{resolver: :erl_epmd}) when code in [:name_unresolved, :name_loopback],
-    do:
-      "For the option resolve, this VM needs the flag -epmd_module Elixir.NativeGossip.Epmd, in a release in rel/vm.args.eex"
+  defp by_facts(code, %{resolver: :erl_epmd}) when code in [:name_unresolved, :name_loopback] do
+    "For the option resolve, this VM needs the flag -epmd_module Elixir.NativeGossip.Epmd, in a release in rel/vm.args.eex"
+  end
 
   defp by_facts(:name_unresolved, %{resolver: NativeGossip.Epmd}) do
     "Add the host to the DNS or to /etc/hosts. The option resolve only helps if the node's own heartbeats " <>
       "arrive here, signed by this version. Behind NAT, their source has to be one of the seeds"
   end
 
-  defp by_facts(:name_unresolved, %{resolver: module}) when module != nil,
-    do:
-      "For the option resolve, #{inspect(module)} has to delegate address_please/3 to NativeGossip.Epmd"
+  defp by_facts(:name_unresolved, %{resolver: module}) when module != nil do
+    "For the option resolve, #{inspect(module)} has to delegate address_please/3 to NativeGossip.Epmd"
+  end
 
-  defp by_facts(code, %{fixed_port?: true}) when code in [:other_node, :port_refused],
-    do:
-      "Give all nodes the same -erl_epmd_port and each its own address, then check the firewalls"
+  defp by_facts(code, %{fixed_port?: true}) when code in [:other_node, :port_refused] do
+    "Give all nodes the same -erl_epmd_port and each its own address, then check the firewalls"
+  end
 
   defp by_facts(:port_refused, %{ipv6?: true}) do
     "Check that all nodes have the same -proto_dist, which is inet6_tcp for IPv6. " <>
@@ -105,13 +112,15 @@ defmodule NativeGossip.Diagnosis.Advice do
   defp by_os(_code, _os, 24), do: "Raise the limit of open files (ulimit -n)"
 
   # EADDRINUSE
-  defp by_os(:socket, os, errno) when {os, errno} in [linux: 98, darwin: 48, freebsd: 48],
-    do: "Stop the program that holds the port, or choose another port on all nodes"
+  defp by_os(:socket, os, errno) when {os, errno} in [linux: 98, darwin: 48, freebsd: 48] do
+    "Stop the program that holds the port, or choose another port on all nodes"
+  end
 
   # EADDRNOTAVAIL
   defp by_os(:socket, os, errno)
-       when {os, errno} in [linux: 99, darwin: 49, freebsd: 49, nt: 10_049],
-       do: "Set if_addr to an address of this host, or remove it"
+       when {os, errno} in [linux: 99, darwin: 49, freebsd: 49, nt: 10_049] do
+    "Set if_addr to an address of this host, or remove it"
+  end
 
   # WSAEACCES and WSAEADDRINUSE
   defp by_os(:socket, :nt, errno) when errno in [10_013, 10_048] do

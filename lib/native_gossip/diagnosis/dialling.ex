@@ -28,8 +28,9 @@ defmodule NativeGossip.Diagnosis.Dialling do
 
   @doc "Before OTP 28, net_kernel resolves host names itself, and doesn't answer meanwhile. So this may time out."
   @spec read(timeout, overrides :: keyword) :: {:ok, t} | {:error, term}
-  def read(timeout, overrides),
-    do: Deadline.within(timeout, fn -> {:ok, struct(read(), overrides)} end)
+  def read(timeout, overrides) do
+    Deadline.within(timeout, fn -> {:ok, struct(read(), overrides)} end)
+  end
 
   defp read do
     %__MODULE__{

@@ -32,11 +32,13 @@ defmodule NativeGossip.Diagnosis.EventRules do
   def of_event({:packets_refused, fields} = event), do: at_level_of(event, fields.cause, fields)
   def of_event({:option_warning, fields} = event), do: at_level_of(event, fields.warning, fields)
 
-  def of_event({:fault_raised, fields} = event),
-    do: at_level_of(event, fields.fault, with_host_facts(fields))
+  def of_event({:fault_raised, fields} = event) do
+    at_level_of(event, fields.fault, with_host_facts(fields))
+  end
 
-  def of_event({:seed_unresolved, fields} = event),
-    do: at_level_of(event, :seed_unresolved, fields)
+  def of_event({:seed_unresolved, fields} = event) do
+    at_level_of(event, :seed_unresolved, fields)
+  end
 
   def of_event({:node_unnamed, _fields} = event), do: at_level_of(event, :not_alive, [])
   def of_event({:node_stopped, _fields}), do: Finding.new(:not_alive)
@@ -61,8 +63,9 @@ defmodule NativeGossip.Diagnosis.EventRules do
     Finding.new(:clock, node: node, off_ms: off_ms, direction: direction)
   end
 
-  defp at_level_of({name, fields}, code, facts),
-    do: %{Finding.new(code, facts) | level: level(name, fields)}
+  defp at_level_of({name, fields}, code, facts) do
+    %{Finding.new(code, facts) | level: level(name, fields)}
+  end
 
   # Faults about interfaces are easier to mend if they say what the host has instead.
   defp with_host_facts(%{fault: :interface_missing, wanted: {_by, wanted}, reason: :down} = fault) do

@@ -85,13 +85,15 @@ defmodule NativeGossip.Diagnosis.Handshake do
   # Without this node's certificate, the probe would learn nothing from a TLS handshake, so it stops here.
   defp judge_status(:tls, _transport), do: :ok
 
-  defp judge_status({:ok, status}, :tls) when status in @accepting or status in @refusing,
-    do: :tls_here
+  defp judge_status({:ok, status}, :tls) when status in @accepting or status in @refusing do
+    :tls_here
+  end
 
   defp judge_status({:ok, status}, _transport) when status in @accepting, do: :challenge_follows
 
-  defp judge_status({:ok, "s" <> word = status}, _transport) when status in @refusing,
-    do: {:refused_as, word}
+  defp judge_status({:ok, "s" <> word = status}, _transport) when status in @refusing do
+    {:refused_as, word}
+  end
 
   defp judge_status({:error, :timeout}, _transport), do: :silent
   defp judge_status({:error, _reason}, _transport), do: :closed

@@ -66,8 +66,9 @@ defmodule NativeGossip.Diagnosis.Rules do
   # its refused packets are left out. They include `:replayed`, because its first heartbeat may look like a recording.
   defp from_twin?(:twin, _last_refused), do: true
 
-  defp from_twin?(:replayed, %{replayed: %{source: {host, _}}, twin: %{source: {host, _}}}),
-    do: true
+  defp from_twin?(:replayed, %{replayed: %{source: {host, _}}, twin: %{source: {host, _}}}) do
+    true
+  end
 
   defp from_twin?(_cause, _last_refused), do: false
 
@@ -83,8 +84,9 @@ defmodule NativeGossip.Diagnosis.Rules do
 
   defp of_connection(%{probe: result}, failing), do: of_probe(result, failing)
 
-  defp of_heartbeats(%{problem: :clock, peer: peer}),
-    do: EventRules.clock_finding(peer.name, peer.clock_ms)
+  defp of_heartbeats(%{problem: :clock, peer: peer}) do
+    EventRules.clock_finding(peer.name, peer.clock_ms)
+  end
 
   defp of_heartbeats(%{problem: :lossy, peer: peer} = problem) do
     Finding.new(:lossy, [node: peer.name] ++ Thresholds.loss_facts(problem, peer.name))
@@ -126,8 +128,9 @@ defmodule NativeGossip.Diagnosis.Rules do
 
   @doc "Whether a finding is about the setup, and doesn't keep nodes from meeting by itself."
   @spec advice?(%{:code => atom, :level => atom, optional(atom) => term}) :: boolean
-  def advice?(%{code: code, level: level}) when code in [:local_only, :send_by, :no_echo],
-    do: level == :info
+  def advice?(%{code: code, level: level}) when code in [:local_only, :send_by, :no_echo] do
+    level == :info
+  end
 
   def advice?(%{code: code}), do: code in Table.codes(:config)
 end

@@ -288,8 +288,9 @@ defmodule NativeGossip.Diagnosis.Table do
   @spec markdown(group | :all) :: String.t()
   def markdown(group) do
     lines =
-      for {code, level, seen, fix} <- rows(group),
-          do: "| `#{code}` | #{level} | #{String.replace(seen, ~r/({\w+})+/, "…")} | #{fix} |\n"
+      for {code, level, seen, fix} <- rows(group) do
+        "| `#{code}` | #{level} | #{String.replace(seen, ~r/({\w+})+/, "…")} | #{fix} |\n"
+      end
 
     "| code | level | what was seen | what to do |\n|---|---|---|---|\n#{lines}"
   end

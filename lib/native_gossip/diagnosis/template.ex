@@ -8,8 +8,9 @@ defmodule NativeGossip.Diagnosis.Template do
   @longest_fact 300
 
   @spec fill(String.t(), map) :: String.t()
-  def fill(template, facts),
-    do: Regex.replace(~r/{(\w+)}/, template, fn _, key -> fact(facts, key) end)
+  def fill(template, facts) do
+    Regex.replace(~r/{(\w+)}/, template, fn _, key -> fact(facts, key) end)
+  end
 
   defp fact(facts, key) do
     value = Map.fetch!(facts, String.to_existing_atom(key))

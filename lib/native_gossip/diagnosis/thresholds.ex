@@ -15,8 +15,9 @@ defmodule NativeGossip.Diagnosis.Thresholds do
   def recent?(nil, _interval_ms), do: false
   def recent?(ago_ms, nil), do: ago_ms <= @shortest_silence_ms
 
-  def recent?(ago_ms, interval_ms),
-    do: ago_ms <= max(@shortest_silence_ms, @silent_intervals * interval_ms)
+  def recent?(ago_ms, interval_ms) do
+    ago_ms <= max(@shortest_silence_ms, @silent_intervals * interval_ms)
+  end
 
   @spec lossy?(loss) :: boolean
   def lossy?(%{received: received, missing: missing})

@@ -102,8 +102,9 @@ defmodule NativeGossip.Doctor.Exchange do
     rounds =
       for %{kind: kind, round: round} <- answers,
           kind in [@got_unicast, @got_both],
-          uniq: true,
-          do: round
+          uniq: true do
+        round
+      end
 
     unicast = if rounds == [], do: [], else: [:unicast]
 

@@ -45,8 +45,9 @@ defmodule NativeGossip.Doctor.Findings do
   end
 
   # The status lowers the level of refusals that it attributes to another cluster, so their level differs from the table's.
-  defp of_other_cluster?(%{facts: %{cause: _refusal}} = finding),
-    do: finding.level != Table.level(finding.code)
+  defp of_other_cluster?(%{facts: %{cause: _refusal}} = finding) do
+    finding.level != Table.level(finding.code)
+  end
 
   defp of_other_cluster?(_finding), do: false
 
@@ -127,9 +128,11 @@ defmodule NativeGossip.Doctor.Findings do
   defp of_name_forms(facts) do
     {long, short} = facts.nodes |> Enum.map(& &1.name) |> Enum.split_with(&Probe.long?/1)
 
-    if long == [] or short == [],
-      do: [],
-      else: [Finding.new(:name_forms, long: long, short: short)]
+    if long == [] or short == [] do
+      []
+    else
+      [Finding.new(:name_forms, long: long, short: short)]
+    end
   end
 
   ## Probes

@@ -18,8 +18,9 @@ defmodule NativeGossip.Doctor.Listener do
   @slice 50
 
   @spec open(Plan.t()) :: t
-  def open(%Plan{running: nil} = plan),
-    do: {:own, Loop.open(bind_to_group(plan.options), nil, :doctor), plan}
+  def open(%Plan{running: nil} = plan) do
+    {:own, Loop.open(bind_to_group(plan.options), nil, :doctor), plan}
+  end
 
   def open(%Plan{running: entry}), do: {:running, entry}
 
@@ -79,8 +80,9 @@ defmodule NativeGossip.Doctor.Listener do
 
   @doc "Where a node with `resolve` would dial a peer. A probe finds that out by itself if the topology runs."
   @spec place(t, name :: String.t()) :: Native.place() | nil
-  def place({:own, native, %Plan{options: %{resolve: true}}}, name),
-    do: Native.place(native, name)
+  def place({:own, native, %Plan{options: %{resolve: true}}}, name) do
+    Native.place(native, name)
+  end
 
   def place(_listener, _name), do: nil
 

@@ -94,8 +94,9 @@ defmodule NativeGossip.Doctor.Plan do
 
   ## Choosing the topology
 
-  defp topologies(nil = _child, strategy),
-    do: Enum.uniq_by(running_topologies() ++ configured_topologies(strategy), & &1.name)
+  defp topologies(nil = _child, strategy) do
+    Enum.uniq_by(running_topologies() ++ configured_topologies(strategy), & &1.name)
+  end
 
   defp topologies(child, _strategy) do
     {name, spec} = Child.topology(child)
@@ -134,6 +135,7 @@ defmodule NativeGossip.Doctor.Plan do
     end
   end
 
-  defp known(topologies),
-    do: "Running or configured: #{Words.list(topologies, &inspect(&1.name))}"
+  defp known(topologies) do
+    "Running or configured: #{Words.list(topologies, &inspect(&1.name))}"
+  end
 end

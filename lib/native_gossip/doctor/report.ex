@@ -26,8 +26,9 @@ defmodule NativeGossip.Doctor.Report do
 
   @doc "Formats the report as text, optionally with colours."
   @spec text(t, ansi? :: boolean) :: String.t()
-  def text(%__MODULE__{} = report, ansi? \\ false),
-    do: Text.text(report.facts, report.findings, report.notes, ansi?)
+  def text(%__MODULE__{} = report, ansi? \\ false) do
+    Text.text(report.facts, report.findings, report.notes, ansi?)
+  end
 
   @doc "Formats the report as one line of JSON, with the keys `ok`, `nodes_heard`, `findings`, `notes` and `facts`."
   @spec json(t) :: String.t()

@@ -38,8 +38,9 @@ defmodule NativeGossip.Doctor.TestSocket do
   end
 
   # The same choice as `share_port` in socket.rs: macOS and the BSDs only share a port if all its sockets set this.
-  defp reuse_port(socket, {:unix, os}) when os not in [:linux, :sunos],
-    do: :socket.setopt(socket, {:socket, :reuseport}, true)
+  defp reuse_port(socket, {:unix, os}) when os not in [:linux, :sunos] do
+    :socket.setopt(socket, {:socket, :reuseport}, true)
+  end
 
   defp reuse_port(_socket, _os), do: :ok
 
@@ -88,6 +89,7 @@ defmodule NativeGossip.Doctor.TestSocket do
   defp selector(%{address: {_, _, _, _} = address}), do: {:ip, address}
   defp selector(%{index: index}), do: {:ipv6, index}
 
-  defp sockaddr({address, port}),
-    do: %{family: Address.family(address), addr: address, port: port}
+  defp sockaddr({address, port}) do
+    %{family: Address.family(address), addr: address, port: port}
+  end
 end

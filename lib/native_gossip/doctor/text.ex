@@ -41,8 +41,9 @@ defmodule NativeGossip.Doctor.Text do
 
   defp heard(%{address: nil} = peer), do: "heard #{printable(peer.name)}"
 
-  defp heard(peer),
-    do: "heard #{printable(peer.name)} from #{address(peer.address)}#{on(peer.interface)}"
+  defp heard(peer) do
+    "heard #{printable(peer.name)} from #{address(peer.address)}#{on(peer.interface)}"
+  end
 
   defp arrived(nil), do: []
   defp arrived(to), do: ["arrived at #{to.host}: #{list(to.arrived, &to_string/1)}"]
@@ -51,8 +52,9 @@ defmodule NativeGossip.Doctor.Text do
   defp answered({:error, reason}), do: ["couldn't answer other doctors: #{inspect(reason)}"]
   defp answered(doctors), do: ["answered doctors: #{list(doctors, &address/1)}"]
 
-  defp config_note(%{topology: :no_topology}),
-    do: ["no topology is configured, so the defaults of one apply"]
+  defp config_note(%{topology: :no_topology}) do
+    ["no topology is configured, so the defaults of one apply"]
+  end
 
   defp config_note(_facts), do: []
 

@@ -65,8 +65,9 @@ defmodule NativeGossip.Options.Address do
 
   @doc "Whether an address belongs to this host."
   @spec local?(:inet.ip_address()) :: boolean
-  def local?(address),
-    do: loopback?(address) or Enum.any?(interfaces(family(address)), &(&1.address == address))
+  def local?(address) do
+    loopback?(address) or Enum.any?(interfaces(family(address)), &(&1.address == address))
+  end
 
   @doc "Whether an IPv4 address is in a subnet of this host."
   @spec on_link?(:inet.ip_address()) :: boolean
@@ -79,8 +80,9 @@ defmodule NativeGossip.Options.Address do
   # The properties of an interface list each address directly before its netmask.
   defp subnets do
     for {_name, properties} <- getifaddrs(),
-        [addr: {_, _, _, _} = address, netmask: mask] <- Enum.chunk_every(properties, 2, 1),
-        do: {address, mask}
+        [addr: {_, _, _, _} = address, netmask: mask] <- Enum.chunk_every(properties, 2, 1) do
+      {address, mask}
+    end
   end
 
   defp network(address, mask) do
@@ -92,8 +94,9 @@ defmodule NativeGossip.Options.Address do
   def interfaces(family) do
     for {name, properties} <- getifaddrs(),
         {:addr, address} <- properties,
-        family(address) == family,
-        do: %{name: to_string(name), address: address, flags: properties[:flags] || []}
+        family(address) == family do
+      %{name: to_string(name), address: address, flags: properties[:flags] || []}
+    end
   end
 
   defp getifaddrs do

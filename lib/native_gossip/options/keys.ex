@@ -19,15 +19,17 @@ defmodule NativeGossip.Options.Keys do
   @spec warnings(keyword, known :: [atom]) :: [map]
   def warnings(config, known) do
     unknown =
-      for {key, option} <- unknown(config, known),
-          do: %{warning: :unknown_option, option: key, suggestion: option}
+      for {key, option} <- unknown(config, known) do
+        %{warning: :unknown_option, option: key, suggestion: option}
+      end
 
     repeated = Enum.filter(known, &(length(Keyword.get_values(config, &1)) > 1))
     unknown ++ Enum.map(repeated, &%{warning: :repeated_option, option: &1})
   end
 
-  defp unknown(config, known),
-    do: for(key <- Enum.uniq(Keyword.keys(config)) -- known, do: {key, closest(key, known)})
+  defp unknown(config, known) do
+    for key <- Enum.uniq(Keyword.keys(config)) -- known, do: {key, closest(key, known)}
+  end
 
   # Finds typing errors, and other wordings such as `auth` or `gossip_secret`.
   defp closest(key, known) do

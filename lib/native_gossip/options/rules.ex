@@ -23,8 +23,9 @@ defmodule NativeGossip.Options.Rules do
     List.first(missing_secret(options) ++ wrong_target(options) ++ of_addresses)
   end
 
-  defp missing_secret(%{secret: [], authentication: :required}),
-    do: [needs_secret(:authentication, ":required")]
+  defp missing_secret(%{secret: [], authentication: :required}) do
+    [needs_secret(:authentication, ":required")]
+  end
 
   defp missing_secret(%{secret: [], seal: false}), do: [needs_secret(:seal, "false")]
   defp missing_secret(%{secret: [], resolve: true}), do: [needs_secret(:resolve, "true")]
@@ -63,8 +64,9 @@ defmodule NativeGossip.Options.Rules do
   defp addresses(options) do
     interfaces =
       for address <- List.wrap(options.multicast_if),
-          is_tuple(address),
-          do: {:multicast_if, address}
+          is_tuple(address) do
+        {:multicast_if, address}
+      end
 
     seeds = for {host, _port} <- options.seeds, is_tuple(host), do: {:seeds, host}
     [{:if_addr, options.if_addr}] ++ interfaces ++ seeds
@@ -138,9 +140,11 @@ defmodule NativeGossip.Options.Rules do
   end
 
   defp unused_interfaces(options) do
-    if options.broadcast_only and options.multicast_if != nil,
-      do: [%{warning: :unused_interfaces}],
-      else: []
+    if options.broadcast_only and options.multicast_if != nil do
+      [%{warning: :unused_interfaces}]
+    else
+      []
+    end
   end
 
   # Only Windows delivers multicast and broadcasts to a socket that is bound to an address of the host.
@@ -158,9 +162,11 @@ defmodule NativeGossip.Options.Rules do
   defp no_seeds(options) do
     in_pod? = System.get_env("KUBERNETES_SERVICE_HOST") != nil
 
-    if in_pod? and options.seeds == [] and not local_only?(options),
-      do: [%{warning: :no_seeds}],
-      else: []
+    if in_pod? and options.seeds == [] and not local_only?(options) do
+      [%{warning: :no_seeds}]
+    else
+      []
+    end
   end
 
   defp local_only?(%{multicast_if: [{127, _, _, _}], seeds: [], broadcast_only: false}), do: true

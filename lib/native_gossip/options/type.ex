@@ -28,8 +28,9 @@ defmodule NativeGossip.Options.Type do
   def expected(:pattern), do: "a pattern for whole node names, for example \"app@10.0.*\""
   def expected(:secret), do: "a string that isn't blank"
 
-  def expected(:seed),
-    do: "an address, a host name, \"host:port\", \"[IPv6]:port\" or {host, port}"
+  def expected(:seed) do
+    "an address, a host name, \"host:port\", \"[IPv6]:port\" or {host, port}"
+  end
 
   @doc ~S"""
   Turns text, as an environment variable has it, into the value that it stands for. Other terms and secrets stay as they are.
@@ -51,13 +52,15 @@ defmodule NativeGossip.Options.Type do
   def clean(type, text) when is_binary(text), do: from_text(type, String.trim(text))
   def clean(_type, given), do: given
 
-  defp split(text) when is_binary(text),
-    do: text |> String.split([",", "\n"]) |> Enum.reject(&(String.trim(&1) == ""))
+  defp split(text) when is_binary(text) do
+    text |> String.split([",", "\n"]) |> Enum.reject(&(String.trim(&1) == ""))
+  end
 
   defp split(other), do: [other]
 
-  defp from_text({:integer, _range}, text),
-    do: if(text =~ ~r/\A\d{1,9}\z/, do: String.to_integer(text), else: text)
+  defp from_text({:integer, _range}, text) do
+    if text =~ ~r/\A\d{1,9}\z/, do: String.to_integer(text), else: text
+  end
 
   defp from_text({:one_of, atoms}, text) do
     word = text |> String.downcase() |> String.trim_leading(":")

@@ -34,8 +34,9 @@ defmodule NativeGossip.Output.Json do
   defp to_iodata(simple) when is_boolean(simple) or is_number(simple), do: to_string(simple)
   defp to_iodata(atom) when is_atom(atom), do: to_iodata(Atom.to_string(atom))
 
-  defp to_iodata(list) when is_list(list),
-    do: [?[, Enum.map_intersperse(list, ?,, &to_iodata/1), ?]]
+  defp to_iodata(list) when is_list(list) do
+    [?[, Enum.map_intersperse(list, ?,, &to_iodata/1), ?]]
+  end
 
   defp to_iodata(%{} = map) do
     pairs = for {key, value} <- Enum.sort(map), do: [to_iodata("#{key}"), ?:, to_iodata(value)]
@@ -55,8 +56,9 @@ defmodule NativeGossip.Output.Json do
 
   # Control characters, and U+2028 and U+2029, which JavaScript takes for line breaks.
   defp escape(character)
-       when character < 32 or character in 127..159 or character in [0x2028, 0x2029],
-       do: "\\u" <> Base.encode16(<<character::16>>)
+       when character < 32 or character in 127..159 or character in [0x2028, 0x2029] do
+    "\\u" <> Base.encode16(<<character::16>>)
+  end
 
   defp escape(character), do: <<character::utf8>>
 end

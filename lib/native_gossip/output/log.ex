@@ -37,42 +37,50 @@ defmodule NativeGossip.Output.Log do
   @spec news(name :: atom, fields :: map) :: String.t()
   def news(:heartbeat_sent, _fields), do: "heartbeat"
 
-  def news(:peer_connected, %{node: node, address: address}),
-    do:
-      "connected to #{node_name(node)} at #{address(address)}; its heartbeats come from another address"
+  def news(:peer_connected, %{node: node, address: address}) do
+    "connected to #{node_name(node)} at #{address(address)}; its heartbeats come from another address"
+  end
 
   def news(:peer_connected, %{node: node}), do: "connected to #{node_name(node)}"
 
-  def news(:heartbeat_received, %{node: node, interface: interface}),
-    do: "received heartbeat from #{printable(node)}#{on(interface)}"
+  def news(:heartbeat_received, %{node: node, interface: interface}) do
+    "received heartbeat from #{printable(node)}#{on(interface)}"
+  end
 
   def news(:peer_disconnected, %{node: node, reason: :net_tick_timeout, heartbeats_arrive: true}) do
     "disconnected from #{node_name(node)}: ticks timed out, although its heartbeats arrive. " <>
       "Unless a node was frozen, the path may drop large packets: compare the MTUs along it"
   end
 
-  def news(:peer_disconnected, %{node: node, reason: reason}),
-    do: "disconnected from #{node_name(node)}: #{@disconnected[reason]}"
+  def news(:peer_disconnected, %{node: node, reason: reason}) do
+    "disconnected from #{node_name(node)}: #{@disconnected[reason]}"
+  end
 
-  def news(:packets_refused, %{cause: :doctor, source: source}),
-    do: "ignored a doctor's test packet from #{address(source)}"
+  def news(:packets_refused, %{cause: :doctor, source: source}) do
+    "ignored a doctor's test packet from #{address(source)}"
+  end
 
-  def news(:group_joined, %{group: group, interface: interface, heartbeat_form: form}),
-    do: "joined #{address(group)} on #{interface(interface)}, heartbeats #{form(form)}"
+  def news(:group_joined, %{group: group, interface: interface, heartbeat_form: form}) do
+    "joined #{address(group)} on #{interface(interface)}, heartbeats #{form(form)}"
+  end
 
-  def news(:broadcast_chosen, %{target: target, heartbeat_form: form}),
-    do: "sending to #{address(target)} by broadcast, heartbeats #{form(form)}"
+  def news(:broadcast_chosen, %{target: target, heartbeat_form: form}) do
+    "sending to #{address(target)} by broadcast, heartbeats #{form(form)}"
+  end
 
-  def news(:group_left, %{group: group, interface: interface}),
-    do: "left #{address(group)} on #{interface(interface)}"
+  def news(:group_left, %{group: group, interface: interface}) do
+    "left #{address(group)} on #{interface(interface)}"
+  end
 
-  def news(:peers_silent, %{group: group, interface: interface}),
-    do: "rejoining #{address(group)} on #{interface(interface)}: connected nodes fell silent"
+  def news(:peers_silent, %{group: group, interface: interface}) do
+    "rejoining #{address(group)} on #{interface(interface)}: connected nodes fell silent"
+  end
 
   def news(:clock_moved, %{node: node}), do: "the clock of #{node_name(node)} is right again"
 
-  def news(:clock_stepped, %{by_ms: ms}),
-    do: "this host's clock jumped #{span(ms)} #{if ms < 0, do: "back", else: "ahead"}"
+  def news(:clock_stepped, %{by_ms: ms}) do
+    "this host's clock jumped #{span(ms)} #{if ms < 0, do: "back", else: "ahead"}"
+  end
 
   def news(:node_named, %{node: node}), do: "alive as #{node}: sending heartbeats"
   def news(:node_drained, _fields), do: "draining: this node stops discovering other nodes"
@@ -83,16 +91,18 @@ defmodule NativeGossip.Output.Log do
     "waited #{span(fields.waited_ms)} for #{nodes}: connected to #{connected}#{advice(fields)}"
   end
 
-  def news(:cluster_polled, fields),
-    do: "#{count(fields.connected_peers, "peer")} connected, #{count(fields.findings, "finding")}"
+  def news(:cluster_polled, fields) do
+    "#{count(fields.connected_peers, "peer")} connected, #{count(fields.findings, "finding")}"
+  end
 
   def news(:schedulers_crowded, %{loops: loops, schedulers: schedulers}) do
     "#{loops} topologies take turns on half of the #{schedulers} dirty IO schedulers, so nodes meet " <>
       "a little later. Start the VM with +SDio #{2 * loops} to avoid that"
   end
 
-  def news(:seed_resolved, %{name: name, addresses: addresses}),
-    do: "resolved the seed #{name} to #{list(addresses, &address/1)}"
+  def news(:seed_resolved, %{name: name, addresses: addresses}) do
+    "resolved the seed #{name} to #{list(addresses, &address/1)}"
+  end
 
   defp advice(%{outcome: :ok}), do: ""
   defp advice(%{alive: false}), do: ". This node has no name, so it starts alone"

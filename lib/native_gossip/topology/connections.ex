@@ -52,9 +52,11 @@ defmodule NativeGossip.Topology.Connections do
 
   @spec handle(t, message :: term) :: t
   def handle(connections, {:nodeup, node, _info}) when is_atom(node) do
-    if default_list_nodes?(connections.entry),
-      do: report_connected(connections, node),
-      else: connections
+    if default_list_nodes?(connections.entry) do
+      report_connected(connections, node)
+    else
+      connections
+    end
   end
 
   def handle(connections, {:nodedown, node, info}) when is_atom(node) and is_list(info) do

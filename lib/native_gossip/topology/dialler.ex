@@ -135,7 +135,8 @@ defmodule NativeGossip.Topology.Dialler do
     end
   end
 
-  # While our dial waits for a host that is gone, Erlang may turn down the dial of the node that replaces it. So give up soon.
+  # While our dial waits for a host that is gone, Erlang may turn down the dial of the node that replaces it.
+  # So the checks of such a host give up soon.
   defp checks_timeout(%{gone: true}, candidates), do: @address_head_start * length(candidates)
   defp checks_timeout(%{gone: false}, _candidates), do: :infinity
 
@@ -190,9 +191,11 @@ defmodule NativeGossip.Topology.Dialler do
   # Many hosts resolve unknown names to the loopback. There, this node may have the peer's port, or the same name in epmd.
   # So an open port doesn't count if it is our own.
   defp check(endpoint, target) do
-    if Distribution.own_listener?(endpoint),
-      do: {:error, :own_listener},
-      else: connect(endpoint, target)
+    if Distribution.own_listener?(endpoint) do
+      {:error, :own_listener}
+    else
+      connect(endpoint, target)
+    end
   end
 
   # Only tests that the port is open. `Deadline` limits the time, and the socket closes with its process.

@@ -56,8 +56,9 @@ defmodule NativeGossip.Topology.Distribution do
 
   @doc "Whether a dial to this endpoint would reach this node itself."
   @spec own_listener?(Otp.endpoint()) :: boolean
-  def own_listener?({address, port}),
-    do: Address.local?(address) and match?({_, ^port}, listener())
+  def own_listener?({address, port}) do
+    Address.local?(address) and match?({_, ^port}, listener())
+  end
 
   @doc "The address of the other end of the connection to a node."
   @spec remote_address(node) :: :inet.ip_address() | nil
@@ -88,13 +89,15 @@ defmodule NativeGossip.Topology.Distribution do
       for socket <- Port.list(),
           tcp?(socket),
           {:ok, peer} <- [:inet.peername(socket)],
-          into: %{},
-          do: {peer, socket}
+          into: %{} do
+        {peer, socket}
+      end
 
     for node <- nodes,
         %{peer: peer} <- [Otp.connection(node)],
-        is_map_key(by_peer, peer),
-        do: {node, by_peer[peer]}
+        is_map_key(by_peer, peer) do
+      {node, by_peer[peer]}
+    end
   end
 
   defp tcp?(socket), do: is_port(socket) and Port.info(socket, :name) == {:name, ~c"tcp_inet"}

@@ -66,7 +66,8 @@ defmodule NativeGossip.Topology.Hearsay do
     |> Enum.find(&match?(%{gone: false}, &1))
   end
 
-  # If the node has dialled us, our connection doesn't show its port. So the node asks its own epmd, which no firewall blocks.
+  # If the node has dialled us, our connection doesn't show its port. So the node asks its own epmd, over its
+  # loopback, which works whatever the firewalls between the hosts allow.
   defp listening_port(node) do
     [name, _host] = node |> Atom.to_string() |> String.split("@")
 

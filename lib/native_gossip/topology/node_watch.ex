@@ -17,8 +17,9 @@ defmodule NativeGossip.Topology.NodeWatch do
   @spec observe(t, alive? :: boolean, now_ms :: integer) :: {Event.name() | nil, t}
   def observe({:unnamed_since, _}, true, _now), do: {nil, :named}
 
-  def observe({:unnamed_since, since}, false, now) when now - since >= @grace_ms,
-    do: {:node_unnamed, :unnamed}
+  def observe({:unnamed_since, since}, false, now) when now - since >= @grace_ms do
+    {:node_unnamed, :unnamed}
+  end
 
   def observe(:unnamed, true, _now), do: {:node_named, :named}
   def observe(:named, false, _now), do: {:node_stopped, :unnamed}

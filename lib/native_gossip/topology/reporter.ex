@@ -75,8 +75,9 @@ defmodule NativeGossip.Topology.Reporter do
     [{:peer_disconnected, fields}]
   end
 
-  defp expand({:peer_disconnected, fields}, _entry),
-    do: [{:peer_disconnected, Map.delete(fields, :heard_ms)}]
+  defp expand({:peer_disconnected, fields}, _entry) do
+    [{:peer_disconnected, Map.delete(fields, :heard_ms)}]
+  end
 
   defp expand({:fault_raised, fault}, entry), do: [Event.fault(fault, entry.options.seeds != [])]
   defp expand(event, _entry), do: [event]

@@ -67,7 +67,8 @@ defmodule NativeGossip.Topology.Sweeper do
         senders[node] == senders_now[node],
         socket = Otp.socket(port),
         socket != nil,
-        into: %{},
-        do: {senders[node], socket}
+        into: %{} do
+      {senders[node], socket}
+    end
   end
 end

@@ -10,7 +10,8 @@ defmodule NativeGossip.Topology.TlsGuard do
 
   @tick_ms 250
 
-  # After `Cut` has disconnected a node, net_kernel blocks until the sender exits. So for a while, the guard looks more often.
+  # After `Cut` has disconnected a node, net_kernel blocks until the sender exits. So for a while, the guard looks more
+  # often.
   @hurried_tick_ms 5
   @hurry_ms 500
 

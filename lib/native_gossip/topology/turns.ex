@@ -49,9 +49,11 @@ defmodule NativeGossip.Topology.Turns do
   def crowding_events do
     loops = Native.loops()
 
-    if loops > at_once(),
-      do: [{:schedulers_crowded, %{loops: loops, schedulers: schedulers()}}],
-      else: []
+    if loops > at_once() do
+      [{:schedulers_crowded, %{loops: loops, schedulers: schedulers()}}]
+    else
+      []
+    end
   end
 
   defp at_once, do: max(1, div(schedulers(), 2))
