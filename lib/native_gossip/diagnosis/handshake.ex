@@ -114,6 +114,8 @@ defmodule NativeGossip.Diagnosis.Handshake do
   end
 
   defp judge_challenge({:error, :timeout}, _node, facts), do: {:silent, facts}
+
+  # It has accepted the probe's name like a node, so closing proves no obstacle.
   defp judge_challenge({:error, _closed}, _node, facts), do: {:ok, facts}
   defp judge_challenge(_foreign, _node, facts), do: {:not_a_node, facts}
 

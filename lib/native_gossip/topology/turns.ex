@@ -17,6 +17,7 @@ defmodule NativeGossip.Topology.Turns do
     loops = Native.loops()
 
     if loops > at_once() do
+      # A topology isn't listed for a moment while it starts or stops. Any turn will do then.
       position = Enum.find_index(Directory.all(), &(&1.table == entry.table)) || 0
       turn(position, loops, at_once(), System.monotonic_time(:millisecond))
     else
