@@ -60,7 +60,7 @@ impl Driver {
     /// # Errors
     /// The system has no file descriptors left.
     pub fn new(mut config: Config, network: NetworkConfig) -> io::Result<(Self, Handle)> {
-        config.beam = Some(*BEAM);
+        config.beam_id = Some(*BEAM);
         let poller = Poller::new()?;
         let (handle, commands) = Handle::new(poller.waker());
         let hears_groups = sys::hears_groups(network.if_addr);
@@ -114,7 +114,7 @@ impl Driver {
             if self.clock.time() >= ends {
                 break;
             }
-            self.sleep(backlog, self.node.deadline().unwrap_or(ends).min(ends))?;
+            self.sleep(backlog, self.node.deadline().min(ends))?;
         }
         self.review_peers();
         Ok(self.node.take_events())

@@ -139,7 +139,12 @@ impl Network for SystemNetwork {
         let _ = self.socket().and_then(|socket| sys::leave(socket, group, interface));
     }
 
-    fn send_by(&mut self, interface: &InterfaceAddress, packet: &[u8], target: SocketAddr) -> Sent {
+    fn send_to_group(
+        &mut self,
+        interface: &InterfaceAddress,
+        packet: &[u8],
+        target: SocketAddr,
+    ) -> Sent {
         let sent = self.socket().and_then(|socket| sys::send_by(socket, interface, packet, target));
         sent.map_err(system_error)
     }
@@ -149,7 +154,7 @@ impl Network for SystemNetwork {
         sent.map(drop).map_err(system_error)
     }
 
-    fn call(&mut self, packet: &[u8], target: SocketAddr) -> Sent {
+    fn send_call(&mut self, packet: &[u8], target: SocketAddr) -> Sent {
         let socket = match &mut self.call_socket {
             Some(socket) => socket,
             none => none.insert(socket::open_for_calls(&self.config).map_err(system_error)?),
@@ -159,7 +164,7 @@ impl Network for SystemNetwork {
         sent.map(drop).map_err(system_error)
     }
 
-    fn call_error(&mut self) -> Option<(SocketAddr, SystemError)> {
+    fn next_call_error(&mut self) -> Option<(SocketAddr, SystemError)> {
         let (address, error) = sys::next_error(self.call_socket.as_ref()?)?;
         Some((address, system_error(error)))
     }

@@ -72,7 +72,7 @@ impl Options<'_> {
             allow: self.allow.iter().map(|glob| Glob::new(glob)).collect(),
             heartbeat_interval: Duration::from_millis(self.heartbeat_interval),
             down_after: self.down_after.map(Duration::from_millis),
-            beam: None,
+            beam_id: None,
             max_peers: self.max_peers,
             refresh_interval,
         }

@@ -38,7 +38,7 @@ impl Time {
     }
 
     /// The moment this long ago, or else zero.
-    pub(crate) fn before(self, length: Duration) -> Self {
+    pub(crate) fn saturating_sub(self, length: Duration) -> Self {
         Self::after(self.since_zero().saturating_sub(length))
     }
 }

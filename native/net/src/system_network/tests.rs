@@ -29,7 +29,7 @@ fn network(loopback: IpAddr) -> SystemNetwork {
 fn call_error(network: &mut SystemNetwork) -> (SocketAddr, SystemError) {
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
-        if let Some(error) = network.call_error() {
+        if let Some(error) = network.next_call_error() {
             return error;
         }
         assert!(Instant::now() < deadline, "the system has reported nothing");
@@ -46,8 +46,8 @@ fn an_error_names_the_seed_that_is_not_reached_and_prevents_no_heartbeat_to_othe
         let closed = address(&UdpSocket::bind((loopback, 0)).expect("a socket"));
         let listener = UdpSocket::bind((loopback, 0)).expect("a socket");
         for _ in 0..10 {
-            network.call(b"lost", closed).expect("sent");
-            network.call(b"heartbeat", address(&listener)).expect("sent");
+            network.send_call(b"lost", closed).expect("sent");
+            network.send_call(b"heartbeat", address(&listener)).expect("sent");
             listener.recv(&mut [0; 16]).expect("received");
         }
         for _ in 0..10 {
@@ -56,6 +56,6 @@ fn an_error_names_the_seed_that_is_not_reached_and_prevents_no_heartbeat_to_othe
             let refused = nix::errno::Errno::ECONNREFUSED as i32;
             assert_eq!(error.code, Some(refused));
         }
-        assert!(network.call_error().is_none());
+        assert!(network.next_call_error().is_none());
     }
 }

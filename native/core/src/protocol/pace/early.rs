@@ -51,7 +51,7 @@ impl Early {
     /// The first moment from `now` on at which the budget allows another early heartbeat.
     pub(super) fn allowed_at(&self, now: Time, slot: Duration) -> Time {
         let credit = (refill(slot) * (AT_ONCE - 1)).min(LONGEST_CREDIT);
-        let in_budget_at = self.full_at.before(credit);
+        let in_budget_at = self.full_at.saturating_sub(credit);
         let apart_at = self.sent_at + (slot / 2).max(SHORTEST_GAP);
         now.max(in_budget_at).max(apart_at)
     }

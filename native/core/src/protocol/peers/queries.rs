@@ -4,7 +4,7 @@ use std::{ops::Range, time::Duration};
 
 use super::Peers;
 use crate::{
-    model::{Loss, NodeName, Silence, Standing, status::Place},
+    model::{Loss, NodeName, PeerInfo, Silence, status::Place},
     packet::Heartbeat,
     protocol::replay::Window,
     util::Time,
@@ -17,7 +17,7 @@ impl Peers {
 
     /// Whether this node has any connection, even to a node that it hasn't heard.
     pub(crate) fn has_connections(&self) -> bool {
-        self.connected > 0 || !self.unheard.is_empty()
+        self.connected > 0 || !self.connected_unheard.is_empty()
     }
 
     /// Peers heard lately.
@@ -42,7 +42,7 @@ impl Peers {
     }
 
     /// The incarnations of the connected peers that haven't been heard for about this long.
-    pub(crate) fn unheard_for(
+    pub(crate) fn incarnations_unheard_for(
         &self,
         now: Time,
         time: Range<Duration>,
@@ -80,16 +80,16 @@ impl Peers {
     }
 
     /// What we know about the sender of a heartbeat that was just [noted](Self::note).
-    pub(crate) fn standing<'a>(
+    pub(crate) fn info<'a>(
         &self,
         now: Time,
         heartbeat: &'a Heartbeat,
         silence: Silence,
-    ) -> Standing<'a> {
+    ) -> PeerInfo<'a> {
         let node = &heartbeat.node;
         match self.table.get(node) {
-            Some(peer) => peer.standing(now, heartbeat, silence),
-            None => Standing { node, is_connected: false, is_proven: false, is_in_group: false },
+            Some(peer) => peer.info(now, heartbeat, silence),
+            None => PeerInfo { node, is_expected: false, is_proven: false, is_in_group: false },
         }
     }
 

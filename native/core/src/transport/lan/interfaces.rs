@@ -24,10 +24,10 @@ struct Host<'a> {
     /// The interface to which the system routes the group, unless it is down.
     routed: Option<&'a ScannedAddress>,
     /// The address in this node's name.
-    named: Option<IpAddr>,
+    name_address: Option<IpAddr>,
 }
 
-/// Chooses interfaces. `routed` is the one to which the system routes the group, `named` the address in our name.
+/// Chooses interfaces. `routed` is the one to which the system routes the group, `name_address` the address in our name.
 ///
 /// A VPN may take the route, but the other nodes are still on the local network. So a route into a point-to-point
 /// tunnel counts as no route. Other VPNs look like Ethernet, so the names in `remembered`, to which the route led
@@ -37,10 +37,10 @@ pub(super) fn choose(
     group: IpAddr,
     found: &[ScannedAddress],
     routed: Option<u32>,
-    named: Option<IpAddr>,
+    name_address: Option<IpAddr>,
     remembered: &mut Vec<String>,
 ) -> Chosen {
-    let host = Host::new(group, found, routed, named);
+    let host = Host::new(group, found, routed, name_address);
     if let Some(routed) = host.routed {
         remember(remembered, device(&routed.interface.name));
     }
@@ -127,7 +127,7 @@ impl<'a> Host<'a> {
         group: IpAddr,
         found: &'a [ScannedAddress],
         routed: Option<u32>,
-        named: Option<IpAddr>,
+        name_address: Option<IpAddr>,
     ) -> Self {
         let found: Vec<_> = found
             .iter()
@@ -137,7 +137,7 @@ impl<'a> Host<'a> {
             .iter()
             .copied()
             .find(|found| found.is_up && Some(found.interface.index) == routed);
-        Self { group, found, routed, named }
+        Self { group, found, routed, name_address }
     }
 
     fn listed(&self, selectors: &[InterfaceSelector], remembered: &[String]) -> Chosen {
@@ -162,7 +162,7 @@ impl<'a> Host<'a> {
         let mut chosen = self.all();
         if !routed.is_point_to_point {
             chosen.interfaces.retain(|interface| {
-                self.is_named(interface)
+                self.has_name_address(interface)
                     || remembered.iter().any(|name| name == device(&interface.name))
             });
         }
@@ -178,8 +178,9 @@ impl<'a> Host<'a> {
 
         if !interfaces.is_empty() {
             // The routed one comes first, then the one in our name.
-            interfaces
-                .sort_by_key(|interface| (!self.is_routed(interface), !self.is_named(interface)));
+            interfaces.sort_by_key(|interface| {
+                (!self.is_routed(interface), !self.has_name_address(interface))
+            });
             Chosen { interfaces, missing: Vec::new() }
         } else if !loopback.is_empty() && group.is_ipv4() {
             Chosen { interfaces: loopback, missing: vec![Fault::LoopbackOnly { group }] }
@@ -221,8 +222,8 @@ impl<'a> Host<'a> {
         self.addresses_of(interface.index).any(|address| address.is_loopback())
     }
 
-    fn is_named(&self, interface: &InterfaceAddress) -> bool {
-        self.addresses_of(interface.index).any(|address| Some(address) == self.named)
+    fn has_name_address(&self, interface: &InterfaceAddress) -> bool {
+        self.addresses_of(interface.index).any(|address| Some(address) == self.name_address)
     }
 
     fn addresses_of(&self, index: u32) -> impl Iterator<Item = IpAddr> {

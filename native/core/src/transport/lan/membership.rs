@@ -140,10 +140,10 @@ impl Membership {
     }
 
     /// A node of another host was heard.
-    pub(super) fn heard(&mut self, now: Time, node: &NodeName, is_connected: bool) {
+    pub(super) fn heard(&mut self, now: Time, node: &NodeName, is_expected: bool) {
         self.heard_at = Some(now);
         self.rejoin = REJOIN;
-        if is_connected || self.witness.is_none() {
+        if is_expected || self.witness.is_none() {
             self.witness = Some(node.clone());
         }
     }
@@ -154,7 +154,7 @@ impl Membership {
         &self,
         now: Time,
         silent_since: Option<Time>,
-        is_connected: impl Fn(&NodeName) -> bool,
+        is_expected: impl Fn(&NodeName) -> bool,
     ) -> Option<Symptom> {
         if !self.is_joined() || !self.rejoin.is_due(now) {
             return None;
@@ -164,7 +164,7 @@ impl Membership {
             return Some(Symptom::Deaf);
         }
         let is_silent = self.heard_at.max(self.joined_at) <= silent_since
-            && self.witness.as_ref().is_some_and(is_connected);
+            && self.witness.as_ref().is_some_and(is_expected);
         is_silent.then_some(Symptom::PeersSilent)
     }
 

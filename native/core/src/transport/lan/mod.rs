@@ -19,7 +19,7 @@ use self::{
 use crate::{
     model::{
         Channel, Component, Event, Fault, InterfaceAddress, InterfaceNews, Network, NetworkConfig,
-        NodeName, Occasion, RecvMeta, Sent, Standing, status::MembershipStatus,
+        NodeName, PeerInfo, RecvMeta, SendContext, Sent, status::MembershipStatus,
     },
     util::Time,
 };
@@ -53,7 +53,7 @@ pub(super) struct Lan {
     /// Whether the system delivers what is sent to the target to our socket.
     hears: bool,
     /// The address in this node's name.
-    named: Option<IpAddr>,
+    name_address: Option<IpAddr>,
     scan: Scan,
     scan_at: Time,
     moves: Moves,
@@ -74,7 +74,7 @@ impl Lan {
             group,
             target: config.target(),
             hears,
-            named: None,
+            name_address: None,
             scan: Scan::default(),
             scan_at: Time::ZERO,
             moves: Moves::default(),
@@ -92,9 +92,9 @@ impl Lan {
     }
 
     /// Sets the address in this node's name.
-    pub(super) fn set_named(&mut self, now: Time, named: Option<IpAddr>) {
-        if self.named != named {
-            self.named = named;
+    pub(super) fn set_name_address(&mut self, now: Time, name_address: Option<IpAddr>) {
+        if self.name_address != name_address {
+            self.name_address = name_address;
             self.scan_at = now;
         }
     }
@@ -127,7 +127,7 @@ impl Lan {
         let outcome = self.scan.refresh(network, self.target);
         let Group::Multicast(multicast) = &mut self.group else { return };
         let chosen = match outcome {
-            Ok(()) => multicast.choose(&self.scan, self.named),
+            Ok(()) => multicast.choose(&self.scan, self.name_address),
             Err(fault) => multicast.guess(fault, &self.scan, network),
         };
         multicast.keep_only(chosen, network, &mut self.outbox);
@@ -152,7 +152,7 @@ impl Lan {
         now: Time,
         network: &mut impl Network,
         overdue: Duration,
-        is_connected: impl Fn(&NodeName) -> bool,
+        is_expected: impl Fn(&NodeName) -> bool,
     ) {
         if !self.hears {
             return;
@@ -160,7 +160,7 @@ impl Lan {
         match &mut self.group {
             Group::Multicast(multicast) => {
                 let has_failed =
-                    multicast.heal(now, overdue, is_connected, network, &mut self.outbox);
+                    multicast.heal(now, overdue, is_expected, network, &mut self.outbox);
                 if has_failed {
                     self.scan_at = now;
                 }
@@ -173,7 +173,7 @@ impl Lan {
 /// What is sent and heard.
 impl Lan {
     /// A heartbeat was sent to the multicast group.
-    pub(super) fn sent_by(&mut self, now: Time, interface: &InterfaceAddress, result: Sent) {
+    pub(super) fn sent_to_group(&mut self, now: Time, interface: &InterfaceAddress, result: Sent) {
         if result.is_err() {
             self.scan_by(now + SCAN_DELAY);
         }
@@ -206,7 +206,7 @@ impl Lan {
         now: Time,
         meta: &RecvMeta,
         channel: Channel,
-        peer: Standing<'_>,
+        peer: PeerInfo<'_>,
     ) {
         match &mut self.group {
             Group::Multicast(multicast) if channel == Channel::Group => {
@@ -229,14 +229,14 @@ impl Lan {
 /// What the transport asks.
 impl Lan {
     /// Returns whether something happened since the last call after which others may not know that we are here.
-    pub(super) fn wants_burst(&mut self) -> bool {
+    pub(super) fn take_burst_request(&mut self) -> bool {
         std::mem::take(&mut self.outbox.wants_burst)
     }
 
-    /// Returns the events since the last call. `has_detour` says whether peers are reached by the fallback.
-    pub(super) fn take_events(&mut self, has_detour: bool) -> Vec<Event> {
+    /// Returns the events since the last call. `fallback_works` says whether peers are reached by the fallback.
+    pub(super) fn take_events(&mut self, fallback_works: bool) -> Vec<Event> {
         let mut events = std::mem::take(&mut self.outbox.events);
-        let faults = self.faults(has_detour);
+        let faults = self.faults(fallback_works);
         let is_over = |of: &Component| faults.iter().all(|fault| fault.component() != *of);
         for (_, fault) in self.raised.extract_if(.., |component, _| is_over(component)) {
             events.push(Event::FaultCleared(fault));
@@ -250,9 +250,9 @@ impl Lan {
         events
     }
 
-    fn faults(&self, has_detour: bool) -> Vec<Fault> {
+    fn faults(&self, fallback_works: bool) -> Vec<Fault> {
         match &self.group {
-            Group::Multicast(multicast) => multicast.faults(has_detour),
+            Group::Multicast(multicast) => multicast.faults(fallback_works),
             Group::Broadcast(broadcast) => broadcast.faults(&self.scan),
         }
     }
@@ -277,11 +277,11 @@ impl Lan {
 
     /// The broadcast addresses of the chosen interfaces on which no other host's multicast is heard. While a peer is
     /// missed, those of all: it may be behind a switch that only passes broadcast.
-    pub(super) fn fallbacks(&self, now: Time, occasion: Occasion) -> Vec<IpAddr> {
-        let overdue = occasion.silence.overdue;
+    pub(super) fn fallbacks(&self, now: Time, context: SendContext) -> Vec<IpAddr> {
+        let overdue = context.silence.overdue;
         self.memberships()
             .iter()
-            .filter(|membership| occasion.misses_peer || !membership.hears_others(now, overdue))
+            .filter(|membership| context.misses_peer || !membership.hears_others(now, overdue))
             .filter_map(|membership| self.scan.broadcast_for(membership.interface().address))
             .collect()
     }

@@ -14,13 +14,13 @@ use super::{
 use crate::{
     model::{
         Event, Fault, InterfaceAddress, InterfaceSelection, InterfaceSelector, Network,
-        NetworkConfig, NodeName, RecvMeta, Sent, Standing, status::MembershipStatus,
+        NetworkConfig, NodeName, PeerInfo, RecvMeta, Sent, status::MembershipStatus,
     },
     util::Time,
 };
 
 /// Interfaces that a fault names.
-const NAMED: usize = 3;
+const NAMED_IN_FAULT: usize = 3;
 
 pub(super) struct Multicast {
     target: SocketAddr,
@@ -59,11 +59,21 @@ impl Multicast {
         self.memberships.clear();
     }
 
-    /// Returns the interfaces to join on, and notes those that are missing. `named` is the address in our name.
-    pub(super) fn choose(&mut self, scan: &Scan, named: Option<IpAddr>) -> Vec<InterfaceAddress> {
+    /// Returns the interfaces to join on, and notes those that are missing. `name_address` is the address in our name.
+    pub(super) fn choose(
+        &mut self,
+        scan: &Scan,
+        name_address: Option<IpAddr>,
+    ) -> Vec<InterfaceAddress> {
         let (found, routed) = (scan.addresses(), scan.routed());
-        let chosen =
-            choose(&self.wanted, self.target.ip(), found, routed, named, &mut self.remembered);
+        let chosen = choose(
+            &self.wanted,
+            self.target.ip(),
+            found,
+            routed,
+            name_address,
+            &mut self.remembered,
+        );
         self.missing = chosen.missing;
         chosen.interfaces
     }
@@ -133,14 +143,14 @@ impl Multicast {
         &mut self,
         now: Time,
         overdue: Duration,
-        is_connected: impl Fn(&NodeName) -> bool,
+        is_expected: impl Fn(&NodeName) -> bool,
         network: &mut impl Network,
         outbox: &mut Outbox,
     ) -> bool {
-        let silent_since = (self.overrun_at + overdue <= now).then(|| now.before(overdue));
+        let silent_since = (self.overrun_at + overdue <= now).then(|| now.saturating_sub(overdue));
         let mut has_failed = false;
         for membership in &mut self.memberships {
-            let Some(symptom) = membership.symptom(now, silent_since, &is_connected) else {
+            let Some(symptom) = membership.symptom(now, silent_since, &is_expected) else {
                 continue;
             };
             match symptom {
@@ -179,13 +189,13 @@ impl Multicast {
     }
 
     /// The multicast of another node was heard.
-    pub(super) fn heard(&mut self, now: Time, meta: &RecvMeta, scan: &Scan, peer: Standing<'_>) {
+    pub(super) fn heard(&mut self, now: Time, meta: &RecvMeta, scan: &Scan, peer: PeerInfo<'_>) {
         // Nodes of this host are heard whatever the network does.
         if scan.has_address(meta.source.ip()) {
             return;
         }
         for membership in self.received_by(meta, scan) {
-            membership.heard(now, peer.node, peer.is_connected);
+            membership.heard(now, peer.node, peer.is_expected);
         }
     }
 
@@ -214,10 +224,10 @@ impl Multicast {
         &self.memberships
     }
 
-    /// What is wrong now. `has_detour` says whether peers are reached by the fallback.
-    pub(super) fn faults(&self, has_detour: bool) -> Vec<Fault> {
+    /// What is wrong now. `fallback_works` says whether peers are reached by the fallback.
+    pub(super) fn faults(&self, fallback_works: bool) -> Vec<Fault> {
         let mut faults = self.missing.clone();
-        let has_a_way = has_detour || self.memberships.iter().any(Membership::works);
+        let has_a_way = fallback_works || self.memberships.iter().any(Membership::works);
         if self.is_lenient && has_a_way {
             return faults;
         }
@@ -243,7 +253,7 @@ impl Multicast {
     fn limit_fault(&self) -> Option<Fault> {
         let error = self.memberships.iter().find_map(Membership::limit_error)?.clone();
         let beyond = self.memberships.iter().filter(|it| it.limit_error().is_some());
-        let some = beyond.clone().take(NAMED).map(|it| it.interface().clone()).collect();
+        let some = beyond.clone().take(NAMED_IN_FAULT).map(|it| it.interface().clone()).collect();
         Some(Fault::JoinLimit {
             group: self.target.ip(),
             missing: beyond.count(),

@@ -51,8 +51,8 @@ impl Host {
 
     fn send(&mut self, now: Time) {
         for interface in self.lan.joined().cloned().collect::<Vec<_>>() {
-            let sent = self.network.send_by(&interface, b"heartbeat", self.lan.target);
-            self.lan.sent_by(now, &interface, sent);
+            let sent = self.network.send_to_group(&interface, b"heartbeat", self.lan.target);
+            self.lan.sent_to_group(now, &interface, sent);
         }
         self.report(now);
     }

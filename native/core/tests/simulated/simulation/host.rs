@@ -306,7 +306,7 @@ impl Network for Port<'_> {
         self.socket.left.push((self.now, interface.name.clone()));
     }
 
-    fn send_by(
+    fn send_to_group(
         &mut self,
         interface: &InterfaceAddress,
         packet: &[u8],
@@ -328,7 +328,7 @@ impl Network for Port<'_> {
         Ok(())
     }
 
-    fn call(&mut self, packet: &[u8], target: SocketAddr) -> Result<(), SystemError> {
+    fn send_call(&mut self, packet: &[u8], target: SocketAddr) -> Result<(), SystemError> {
         self.host.answer(Call::Send)?;
         self.sent.push(Sent { by: None, port: CALL_PORT, target, datagram: packet.into() });
         Ok(())

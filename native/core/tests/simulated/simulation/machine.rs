@@ -80,7 +80,12 @@ impl Network for Wire {
 
     fn leave(&mut self, _: IpAddr, _: &InterfaceAddress) {}
 
-    fn send_by(&mut self, interface: &InterfaceAddress, packet: &[u8], to: SocketAddr) -> Sent {
+    fn send_to_group(
+        &mut self,
+        interface: &InterfaceAddress,
+        packet: &[u8],
+        to: SocketAddr,
+    ) -> Sent {
         self.sent.push(Packet { by: Some(interface.index), to, bytes: packet.to_vec() });
         Ok(())
     }
@@ -90,11 +95,11 @@ impl Network for Wire {
         Ok(())
     }
 
-    fn call(&mut self, packet: &[u8], to: SocketAddr) -> Sent {
+    fn send_call(&mut self, packet: &[u8], to: SocketAddr) -> Sent {
         self.send_to(packet, to)
     }
 
-    fn call_error(&mut self) -> Option<(SocketAddr, SystemError)> {
+    fn next_call_error(&mut self) -> Option<(SocketAddr, SystemError)> {
         Some((self.errors.pop()?, SystemError { code: Some(111), text: "refused".into() }))
     }
 }
@@ -129,7 +134,7 @@ impl Machine {
     pub(crate) fn pass(&mut self, time: Duration) -> Vec<Packet> {
         let end = self.now + time;
         while self.now < end {
-            if self.node.deadline().is_some_and(|due| due <= Time::after(self.now)) {
+            if self.node.deadline() <= Time::after(self.now) {
                 self.node.advance(at(self.now), &mut self.wire);
             }
             self.now += millis(1);
