@@ -1,6 +1,7 @@
 //! How long a node without connections holds back its dials, so that an older twin can speak up.
 //!
-//! A dial would push that twin out. A peer that connects to us ends the hold: it wouldn't if it had our twin.
+//! A dial would push that twin out. A peer that connects to us ends the hold, because it wouldn't dial our name if it
+//! were connected to a twin.
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ pub(super) struct Hold {
 }
 
 impl Hold {
-    /// Our heartbeats are about to reach new places.
+    /// A burst begins, and may reach a twin that hasn't heard us yet. Waits for its answer.
     pub(super) fn begin_short(&mut self, now: Time) {
         self.until = self.until.max(now + HEAD_START);
     }
@@ -33,7 +34,7 @@ impl Hold {
         true
     }
 
-    /// A node has connected. If it isn't a known peer, it may only be a console, so a long hold can still follow.
+    /// A node has connected. If it isn't a known peer, it may just be a remote console, so a long hold can still follow.
     pub(super) fn end(&mut self, is_peer: bool) {
         self.until = Time::ZERO;
         self.is_long_hold_spent |= is_peer;

@@ -1,6 +1,7 @@
 //! Early heartbeats, for nodes that should hear us soon.
 //!
-//! They draw on one budget, which refills by one in four slots. So they can never cause a storm.
+//! Answers and bursts share one budget, so they can never cause a storm. It is a token bucket whose refill time grows
+//! with the cluster. An answer costs one token, and so does a whole burst.
 
 use std::time::Duration;
 
@@ -8,21 +9,22 @@ use rand_core::Rng;
 
 use crate::util::{Time, random_below};
 
-/// Heartbeats of a burst: some packets are always lost.
+/// Heartbeats in a burst. There are several because some packets get lost.
 pub(super) const BURST: u8 = 4;
 
 /// The gaps within a burst are this long, and up to that much longer.
 const BURST_GAP: Duration = Duration::from_millis(50);
 const BURST_SPREAD: Duration = Duration::from_millis(300);
 
-/// Two early heartbeats are this far apart at least: one answers all newcomers of that time.
+/// Two early heartbeats are at least this far apart, and at least half a slot, so that one heartbeat answers all the
+/// newcomers that were heard in between.
 const SHORTEST_GAP: Duration = Duration::from_millis(10);
 
-/// The budget of early heartbeats or bursts: how many at once, and the shortest time until there is one more.
+/// The tokens of a full budget, and the shortest time in which one is refilled.
 const AT_ONCE: u32 = 30;
 const SHORTEST_REFILL: Duration = Duration::from_secs(1);
 
-/// The budget never covers more than this time: in a large cluster a slot is long.
+/// The budget saves up the tokens of this time at most. So a large cluster, whose refill is slow, has fewer at once.
 const LONGEST_CREDIT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug, Default)]
@@ -67,12 +69,13 @@ impl Early {
         if self.due.is_some_and(|due| due <= now) {
             self.advance(now, slot, rng);
         } else if self.left <= 1 {
-            // The node that should hear us soon has heard the scheduled one. Only a burst goes on.
+            // This scheduled heartbeat serves as the pending answer. A burst with more heartbeats left goes on.
             self.due = None;
             self.left = 0;
         }
     }
 
+    /// The early heartbeat was sent. Schedules the next one of a burst, or takes the token after the last one.
     fn advance(&mut self, now: Time, slot: Duration, rng: &mut impl Rng) {
         self.sent_at = now;
         self.left = self.left.saturating_sub(1);
@@ -85,6 +88,7 @@ impl Early {
     }
 }
 
+/// The time in which the budget gains a token. With four slots, sustained answers use a quarter of the cluster's rate.
 fn refill(slot: Duration) -> Duration {
     SHORTEST_REFILL.max(4 * slot)
 }

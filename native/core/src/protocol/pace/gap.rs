@@ -10,7 +10,8 @@ use crate::util::Time;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Gap {
     began: Time,
-    /// From 0 to 1. A shortened gap keeps it, so nodes that shorten theirs together still send apart.
+    /// The random draw, from 0 to 1. A shortened gap reuses it, so nodes that all begin a search at the same moment still
+    /// send at different times.
     chance: f64,
     ends: Time,
 }

@@ -1,4 +1,13 @@
-//! When to send heartbeats. There are two deadlines, and **the earlier one wins**:
+//! When to send heartbeats.
+//!
+//! A *scheduled* heartbeat is sent at the end of a random *gap* after the previous one. An *early* heartbeat is sent
+//! before that. The engine can ask for three things:
+//!
+//! - An *answer*: one early heartbeat, for a node that we have just heard and that may not know us.
+//! - A *burst*: four early heartbeats within about a second, when the other nodes may not know us.
+//! - A *search*: shorter gaps, while a peer is lost or waits for our heartbeats.
+//!
+//! So there are two deadlines, and **the earlier one wins**:
 //!
 //! | deadline | set by | brought forward by |
 //! |---|---|---|
@@ -8,7 +17,7 @@
 //! No request ever postpones a deadline, so the order of requests doesn't matter.
 //!
 //! A cluster sends about [`CLUSTER_HEARTBEATS_PER_SECOND`] in all. A *slot* is the time in which each node may send
-//! one of them.
+//! one of them. A gap is half of the longest gap on average, so the longest gap must be at least two slots.
 
 mod early;
 mod gap;
@@ -26,7 +35,7 @@ use crate::{
     util::{Time, random_below},
 };
 
-/// Nodes that answer the same newcomer spread over this time for each of them.
+/// All nodes answer a newcomer. So that they don't collide, each waits a random time of up to this much per node.
 const SPREAD_PER_NODE: Duration = Duration::from_millis(1);
 
 /// While a peer is missed, the longest gap is this part of the time since it was lost, so it hardly prolongs an outage.
@@ -37,7 +46,7 @@ const SHORTEST_SEARCH_GAP: Duration = Duration::from_millis(250);
 enum Phase {
     Stopped,
     Running,
-    /// It is silent for good after this many heartbeats.
+    /// The node is shutting down. It sends `left` more heartbeats, and then none.
     Draining {
         left: u8,
     },
@@ -62,7 +71,7 @@ pub struct Pace {
 impl Pace {
     /// Nothing is due before the [start](Self::start).
     pub fn new(interval: Duration) -> Self {
-        let longest_gap = interval.max(2 * slot(1));
+        let longest_gap = interval.max(gap_within_budget(1));
         Self {
             phase: Phase::Stopped,
             gap: Gap::default(),
@@ -79,8 +88,7 @@ impl Pace {
     pub fn start(&mut self, now: Time) {
         if !self.is_draining() {
             self.phase = Phase::Running;
-            self.gap.end_at(now);
-            self.early.restart(now);
+            self.burst_at_once(now);
         }
     }
 
@@ -89,8 +97,8 @@ impl Pace {
         match self.phase {
             Phase::Stopped => self.phase = Phase::Draining { left: 0 },
             Phase::Running => {
-                self.start(now);
                 self.phase = Phase::Draining { left: BURST };
+                self.burst_at_once(now);
             }
             Phase::Draining { .. } => {}
         }
@@ -118,8 +126,7 @@ impl Pace {
     /// A heartbeat is sent now. It begins the next gap, even if it is early.
     pub fn sent(&mut self, now: Time, rng: &mut impl Rng) {
         let is_early = now < self.gap.ends();
-        let shortest =
-            if is_early { self.slot().min(self.longest_gap / 2) } else { Duration::ZERO };
+        let shortest = if is_early { self.shortest_gap_after_early() } else { Duration::ZERO };
         self.early.sent(now, self.slot(), rng);
         self.gap = Gap::draw(now, shortest..self.longest_gap, rng);
         if now < self.searches_until {
@@ -130,12 +137,19 @@ impl Pace {
         }
     }
 
-    /// How many peers are connected, and how many there may be.
-    pub fn set_size(&mut self, connected: usize, others: usize) {
-        // Names that were only heard may be forged.
-        self.longest_gap = self.interval.max(2 * slot(connected + 1));
+    /// Sets how many peers are connected, and how many were heard lately.
+    pub fn set_size(&mut self, connected: usize, heard: usize) {
+        // Names that were only heard may be forged, so they must not lengthen the scheduled gaps.
+        self.longest_gap = self.interval.max(gap_within_budget(connected + 1));
         self.silence = Silence::after(self.longest_gap);
-        self.others = others.max(connected);
+        // They do limit early heartbeats and searches, because nodes that start together aren't connected yet.
+        self.others = heard.max(connected);
+    }
+
+    /// Unlike [`burst`](Self::burst), this doesn't wait for the budget or for a random delay.
+    fn burst_at_once(&mut self, now: Time) {
+        self.gap.end_at(now);
+        self.early.restart(now);
     }
 }
 
@@ -146,17 +160,20 @@ impl Pace {
         self.request_early(now, BURST, self.spread(rng));
     }
 
-    /// A node should hear us soon.
+    /// A node should hear us soon: sends one early heartbeat.
     pub fn answer(&mut self, now: Time, rng: &mut impl Rng) {
         self.request_early(now, 1, self.spread(rng));
     }
 
-    /// A node should hear us before all others that answer it.
+    /// Like [`answer`](Self::answer), but without the random delay, so that the node hears us before all others.
     pub(crate) fn answer_first(&mut self, now: Time) {
         self.request_early(now, 1, Duration::ZERO);
     }
 
-    /// A search begins. Its first heartbeat is early, unless all nodes together would exceed the budget.
+    /// Begins the search for a lost peer with an early heartbeat.
+    ///
+    /// All nodes lose that peer at once. So this does nothing if one heartbeat of each would exceed the cluster's
+    /// budget for a second.
     pub fn announce_loss(&mut self, now: Time, rng: &mut impl Rng) {
         if self.slot() <= Duration::from_secs(1) {
             self.answer(now, rng);
@@ -176,7 +193,7 @@ impl Pace {
 
 /// Requests for a shorter gap.
 impl Pace {
-    /// A peer has been missed for this long.
+    /// Shortens the present gap, to search for a peer that was lost `missed_for` ago.
     pub fn search(&mut self, now: Time, missed_for: Duration) {
         let longest = self.search_gap().max(missed_for / SEARCH_DIVISOR);
         if longest < self.longest_gap {
@@ -190,7 +207,8 @@ impl Pace {
         self.search(now, Duration::ZERO);
     }
 
-    /// Ends the present gap after this time at the latest, if the cluster's budget allows.
+    /// Cuts the present gap to this length, but not below the [`search_gap`](Self::search_gap), which keeps the
+    /// cluster within its budget.
     pub(crate) fn limit_gap(&mut self, longest: Duration) {
         self.gap.cap(longest.max(self.search_gap()));
     }
@@ -205,16 +223,30 @@ impl Pace {
 
     /// The longest gap at the start of a search.
     pub(crate) fn search_gap(&self) -> Duration {
-        SHORTEST_SEARCH_GAP.max(2 * self.slot())
+        SHORTEST_SEARCH_GAP.max(gap_within_budget(self.others + 1))
     }
 
     pub(crate) fn silence(&self) -> Silence {
         self.silence
     }
 
+    /// An early heartbeat uses up this node's slot, so the next scheduled one waits for a slot. Otherwise early
+    /// heartbeats would add to the cluster's rate instead of replacing scheduled ones.
+    ///
+    /// The slot counts nodes that were only heard, so it may exceed the longest gap. The cap leaves a range to draw from.
+    fn shortest_gap_after_early(&self) -> Duration {
+        self.slot().min(self.longest_gap / 2)
+    }
+
+    /// The slot if all nodes count, whether connected or only heard.
     fn slot(&self) -> Duration {
         slot(self.others + 1)
     }
+}
+
+/// The longest gap with which this many nodes just use up the budget: random gaps of up to two slots average one slot.
+fn gap_within_budget(nodes: usize) -> Duration {
+    2 * slot(nodes)
 }
 
 fn slot(nodes: usize) -> Duration {

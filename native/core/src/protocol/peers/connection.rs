@@ -16,7 +16,11 @@
 //! | 12 | any | `Ended` | `Idle` |
 //! | 13 | any | anything else | the same |
 //!
-//! Only users with their own `connect` or `list_nodes` need rechecks: those may drop a peer without a report.
+//! A *recheck* announces a connected peer again. Only a custom `connect` or `list_nodes` needs that, because it may drop
+//! a peer without a report.
+//!
+//! A connection is *in doubt* when its peer has just restarted. If the peer's host has rebooted, the connection is dead,
+//! and closes as soon as Elixir sends something over it.
 
 use std::time::Duration;
 
@@ -44,7 +48,7 @@ pub(super) struct Up {
     since: Time,
     /// Whether the end of the connection will be reported.
     is_watched: bool,
-    /// The peer has just restarted, so its host may have rebooted and forgotten the connection.
+    /// Until then, the connection is in doubt.
     doubted_until: Time,
     recheck: Recheck,
 }
@@ -58,7 +62,7 @@ pub(super) enum Recheck {
     Queued(Time),
 }
 
-/// A place in the queue of dials.
+/// An entry in the queue of dials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Turn {
     pub(super) at: Time,
@@ -73,7 +77,7 @@ pub(super) enum Input {
     },
     Restarted,
     Goodbye,
-    /// Another peer is back, so the fault that made this one wait may be over.
+    /// Another peer has connected, so the network may be back: skip the rest of the pause.
     Hurry,
     /// The peer is being announced.
     Turn,
@@ -98,7 +102,8 @@ pub(super) enum Change {
 pub(super) struct Connection {
     state: State,
     failures: Failures,
-    /// When it ended without a goodbye, unless the peer was heard or connected since.
+    /// When it ended without a goodbye, unless the peer was heard or connected since. While this is set, the peer is
+    /// *lost* or *missed*, and we search for it.
     lost_at: Option<Time>,
     /// When the peer may be probed again.
     probe_at: Time,
@@ -196,7 +201,7 @@ impl Connection {
         }
     }
 
-    /// What went wrong no longer describes the present.
+    /// Starts over without pauses, because the peer has restarted, left or fallen silent.
     pub(super) fn forget_failures(&mut self) {
         self.failures = Failures::default();
         self.probe_at = Time::ZERO;
@@ -222,7 +227,7 @@ impl Connection {
         self.lost_at
     }
 
-    /// Its place in the queue of dials, if it waits there.
+    /// Its entry in the queue of dials, if it waits there.
     pub(super) fn turn(&self) -> Option<Turn> {
         match self.state {
             State::Queued(turn) => Some(turn),
@@ -246,7 +251,7 @@ impl Connection {
         self.up().is_some_and(|up| !up.is_watched)
     }
 
-    /// Whether it is up, and a heartbeat can't change that.
+    /// Whether it is up, and no heartbeat will trigger a recheck.
     pub(super) fn is_settled(&self) -> bool {
         self.up().is_some_and(|up| up.recheck == Recheck::Never)
     }

@@ -41,7 +41,7 @@ impl Peers {
         connected.map(|(node, peer)| (node.clone(), peer.unheard_for(now))).collect()
     }
 
-    /// The incarnations of the connected peers that haven't been heard for about this long.
+    /// The incarnations of the connected peers for which the time since their last heartbeat is in this range.
     pub(crate) fn incarnations_unheard_for(
         &self,
         now: Time,
@@ -52,7 +52,7 @@ impl Peers {
         unheard.filter_map(|peer| peer.incarnation())
     }
 
-    /// Returns the name without allocating, and which of its heartbeats came.
+    /// Returns the stored name, which can be cloned without allocating, and the peer's replay window.
     pub(crate) fn get(&self, name: &str) -> Option<(&NodeName, &Window)> {
         self.table.get_key_value(name).map(|(node, peer)| (node, peer.window()))
     }
@@ -62,7 +62,7 @@ impl Peers {
         self.table.get(node)?.total_loss()
     }
 
-    /// Whether this peer is connected and should be heard.
+    /// Whether this peer is connected, and hasn't said goodbye.
     pub(crate) fn is_expected(&self, node: &NodeName) -> bool {
         self.table.get(node).is_some_and(|peer| peer.is_expected())
     }
@@ -93,7 +93,7 @@ impl Peers {
         }
     }
 
-    /// `None` unless this peer is heard.
+    /// Where this peer can be dialled. `None` if it is unknown or silent.
     pub(crate) fn place(&self, now: Time, name: &str, silence: Silence) -> Option<Place> {
         let peer = self.table.get(name)?;
         (peer.unheard_for(now) <= silence.silent).then(|| peer.place())
