@@ -40,7 +40,8 @@ impl Broadcast {
         self.heard_at = Some(now);
     }
 
-    /// If others are heard, the target may be another host or network on purpose.
+    /// We are deaf if our own heartbeats don't return and no other node is heard. The first isn't enough, because the
+    /// user may have chosen a target in another network, from which nothing returns.
     pub(super) fn check_hearing(&mut self, now: Time, overdue: Duration) {
         let hears_others = self.heard_at.is_some_and(|at| now - at <= overdue);
         self.is_deaf = self.unreturned > UNRETURNED && !hears_others;

@@ -111,7 +111,7 @@ impl Chosen {
         Self { interfaces: Vec::new(), missing: vec![fault] }
     }
 
-    /// Adds the interfaces that aren't chosen yet.
+    /// Adds the interfaces that aren't chosen yet, and all faults.
     fn merge(&mut self, other: Self) {
         for interface in other.interfaces {
             if self.interfaces.iter().all(|known| known.index != interface.index) {
@@ -155,7 +155,7 @@ impl<'a> Host<'a> {
 
     fn by_route(&self, remembered: &[String]) -> Chosen {
         let Some(routed) = self.routed else { return self.all() };
-        // That is how a user keeps discovery on this host.
+        // A user routes the group to the loopback to keep discovery on this host, so no other interface is added.
         if self.is_loopback(&routed.interface) {
             return Chosen::only(routed.interface.clone());
         }
@@ -249,8 +249,8 @@ fn only_up<'a>(found: &[&'a ScannedAddress]) -> impl Iterator<Item = &'a Interfa
     found.iter().filter(|found| found.is_up).map(|found| &found.interface)
 }
 
-/// One address of each interface, which is the first, unless another one lasts longer: with IPv4 an assigned
-/// address, with IPv6 the link-local one.
+/// Picks one address of each interface. It prefers those that last, which are assigned addresses with IPv4 and the
+/// link-local one with IPv6. Otherwise it takes the first.
 fn one_address_each<'a>(
     found: impl Iterator<Item = &'a InterfaceAddress>,
 ) -> Vec<InterfaceAddress> {

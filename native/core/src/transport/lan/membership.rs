@@ -1,7 +1,10 @@
 //! The membership in the group on one interface, and how it heals.
 //!
-//! The system returns each heartbeat that we send to the group, as long as it counts us among the members. A switch may
-//! forget us all the same. Then the other nodes fall silent, while our own heartbeats still return.
+//! A membership can be lost in two ways, and rejoining repairs both:
+//!
+//! - The system forgets it. Each heartbeat that a member sends to the group *returns* to its own socket, so we notice that
+//!   ours don't: we are *deaf*.
+//! - A switch forgets it. Our own heartbeats still return, but the other hosts fall silent.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -16,7 +19,7 @@ use crate::{
     util::{Backoff, Time},
 };
 
-/// Heartbeats in a row that don't return from a membership that is lost.
+/// We are deaf once this many heartbeats in a row haven't returned.
 pub(super) const UNRETURNED: u32 = 3;
 
 /// Pauses between attempts to heal a membership, until something is heard again.
@@ -43,7 +46,8 @@ pub(super) struct Membership {
     returned_at: Option<Time>,
     /// When a node of another host was heard.
     heard_at: Option<Time>,
-    /// A peer that was heard here, preferably a connected one. While it is connected, some node should be heard.
+    /// A peer that was heard here, preferably an expected one. While it is expected, silence here means a fault rather
+    /// than an empty network.
     witness: Option<NodeName>,
     rejoin: Backoff,
 }
@@ -88,7 +92,7 @@ impl Membership {
         self.heard_at.is_some_and(|at| now - at <= within)
     }
 
-    /// Whether our last heartbeat hasn't returned, although the one before did.
+    /// Whether our last heartbeat is the first in a row that hasn't returned.
     pub(super) fn has_missed_one(&self) -> bool {
         self.unreturned == 1
     }
@@ -98,7 +102,7 @@ impl Membership {
         if let Some(JoinError::Limit(error)) = &self.join_error { Some(error) } else { None }
     }
 
-    /// Returns an event if that changed something.
+    /// Joins the group. Returns an event if the membership begins, or ends because the join failed.
     pub(super) fn join(&mut self, now: Time, network: &mut impl Network) -> Option<Event> {
         let was_joined = self.is_joined();
         self.join_error = network.join(self.group, &self.interface).err();
@@ -148,23 +152,27 @@ impl Membership {
         }
     }
 
-    /// Returns a reason to rejoin now. Peers should have been heard after `silent_since`, which is `None` if packets
-    /// were dropped unread.
+    /// Returns a reason to rejoin now. `overrun_at` is when packets were last dropped unread.
     pub(super) fn symptom(
         &self,
         now: Time,
-        silent_since: Option<Time>,
+        overdue: Duration,
+        overrun_at: Time,
         is_expected: impl Fn(&NodeName) -> bool,
     ) -> Option<Symptom> {
-        if !self.is_joined() || !self.rejoin.is_due(now) {
+        let joined_at = self.joined_at?;
+        if !self.rejoin.is_due(now) {
             return None;
         }
-        // The last heartbeat may still be on its way.
+        // The last heartbeat may still be on its way, so it takes one more than the limit.
         if self.unreturned > UNRETURNED {
             return Some(Symptom::Deaf);
         }
-        let is_silent = self.heard_at.max(self.joined_at) <= silent_since
-            && self.witness.as_ref().is_some_and(is_expected);
+        // Silence only counts while we could have heard a peer: after the join, and after the last dropped packet.
+        let listening_since = joined_at.max(overrun_at);
+        let silent_since = self.heard_at.map_or(listening_since, |at| at.max(listening_since));
+        let is_silent =
+            now - silent_since >= overdue && self.witness.as_ref().is_some_and(is_expected);
         is_silent.then_some(Symptom::PeersSilent)
     }
 

@@ -1,4 +1,7 @@
 //! This host's local networks. It scans the interfaces, and keeps the group in step with them.
+//!
+//! The *group* is the multicast group, or with `broadcast_only` the broadcast address that replaces it. The *fallback* is
+//! something else: broadcasts in addition to multicast, in subnets where multicast may not reach all peers.
 
 mod broadcast;
 mod interfaces;
@@ -30,7 +33,7 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(2);
 /// Time between scans otherwise.
 const RARE_SCAN_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Time from a change, or a failed send, to the scan. Changes come in several pieces.
+/// Time from a change, or a failed send, to the scan. A change is reported in several steps, and one scan should see all.
 const SCAN_DELAY: Duration = Duration::from_millis(250);
 
 /// How one packet reaches all nodes of a LAN.
@@ -43,7 +46,7 @@ enum Group {
 #[derive(Default)]
 struct Outbox {
     events: Vec<Event>,
-    /// Something happened after which others may not know that we are here.
+    /// Others may not know that we are here, or we need heartbeats to test whether our own return.
     wants_burst: bool,
 }
 
@@ -117,6 +120,7 @@ impl Lan {
         }
         self.rescan(now, network);
         self.follow_moves(now);
+        // `faults(false)` also counts the faults that a working fallback keeps out of the log.
         let is_calm = news != InterfaceNews::Unknown
             && self.faults(false).is_empty()
             && !self.moves.is_undecided(now);
@@ -146,7 +150,7 @@ impl Lan {
         self.scan_at = self.scan_at.min(at);
     }
 
-    /// Looks whether we are deaf: our own heartbeats don't return, or connected peers are `overdue`.
+    /// Checks whether our own heartbeats return and expected peers are heard. If not, rejoins or notes a fault.
     pub(super) fn heal(
         &mut self,
         now: Time,
@@ -228,7 +232,7 @@ impl Lan {
 
 /// What the transport asks.
 impl Lan {
-    /// Returns whether something happened since the last call after which others may not know that we are here.
+    /// Returns whether a burst was requested since the last call.
     pub(super) fn take_burst_request(&mut self) -> bool {
         std::mem::take(&mut self.outbox.wants_burst)
     }
@@ -275,8 +279,8 @@ impl Lan {
         joined.map(Membership::interface)
     }
 
-    /// The broadcast addresses of the chosen interfaces on which no other host's multicast is heard. While a peer is
-    /// missed, those of all: it may be behind a switch that only passes broadcast.
+    /// Where to send the fallback: the broadcast address of each chosen interface on which no other host's multicast is
+    /// heard. While a peer is missed, all chosen interfaces get it, since a switch on the way may only pass broadcast.
     pub(super) fn fallbacks(&self, now: Time, context: SendContext) -> Vec<IpAddr> {
         let overdue = context.silence.overdue;
         self.memberships()
@@ -286,7 +290,7 @@ impl Lan {
             .collect()
     }
 
-    /// Whether this host is in a subnet of one of the chosen interfaces.
+    /// Whether `host` is in a subnet of one of the chosen interfaces.
     pub(super) fn covers(&self, host: IpAddr) -> bool {
         let Some(subnet) = self.scan.subnet(host) else { return false };
         self.memberships().iter().any(|membership| membership.interface().index == subnet.index)
@@ -299,12 +303,9 @@ impl Lan {
         falls_back_to: impl Fn(IpAddr) -> bool,
     ) -> Vec<MembershipStatus> {
         let Group::Multicast(multicast) = &self.group else { return Vec::new() };
-        let mut statuses = multicast.status(now);
-        for (status, membership) in statuses.iter_mut().zip(multicast.memberships()) {
-            let broadcast = self.scan.broadcast_for(membership.interface().address);
-            status.broadcast = broadcast.filter(|address| falls_back_to(*address));
-        }
-        statuses
+        multicast.status(now, |interface| {
+            self.scan.broadcast_for(interface.address).filter(|address| falls_back_to(*address))
+        })
     }
 
     fn memberships(&self) -> &[Membership] {

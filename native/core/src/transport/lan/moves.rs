@@ -1,4 +1,7 @@
-//! Which addresses of this host were replaced. One that is merely gone may come back, and its connections with it.
+//! Which addresses of this host were *replaced*: they are gone, and the host has another one instead.
+//!
+//! The connections of a replaced address are dead. An address that is merely gone may come back, and its connections with
+//! it.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -26,7 +29,7 @@ pub(super) struct Moves(Vec<Known>);
 impl Moves {
     /// Returns the addresses that this scan shows to be replaced.
     pub(super) fn scanned(&mut self, now: Time, found: &[ScannedAddress]) -> Vec<IpAddr> {
-        // Every interface has an IPv6 link-local address, and containers come and go with theirs.
+        // IPv6 link-local addresses are ignored: every interface has one, so they come and go with each container.
         let present: Vec<&InterfaceAddress> = found
             .iter()
             .map(|found| &found.interface)
@@ -75,6 +78,7 @@ impl Moves {
 }
 
 impl Known {
+    /// Whether `old` is lost, and this address has taken over from it.
     fn replaces(&self, now: Time, old: &Self) -> bool {
         let Some(lost_at) = old.lost_at else { return false };
         let is_same_family = self.interface.address.is_ipv4() == old.interface.address.is_ipv4();
@@ -84,15 +88,15 @@ impl Known {
         if self.since >= lost_at {
             return true;
         }
-        // It was there before the loss, so it may be a floating address. It only counts if it joined the old one on its
-        // interface, and once the loss has lasted.
+        // This address was there before the loss, so it may be a floating address rather than a successor. It only counts
+        // if it was added to the same interface after the old one, and once the loss has lasted.
         self.interface.index == old.interface.index
             && self.since > old.since
             && now - lost_at >= SHORT_LOSS
     }
 }
 
-/// A host makes up link-local addresses by itself, also while it waits for its lease.
+/// False for a link-local address. A host makes those up by itself, for example while it waits for its DHCP lease.
 fn is_assigned(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(address) => !address.is_link_local(),

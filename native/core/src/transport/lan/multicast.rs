@@ -19,19 +19,19 @@ use crate::{
     util::Time,
 };
 
-/// Interfaces that a fault names.
+/// How many of the affected interfaces a fault lists.
 const NAMED_IN_FAULT: usize = 3;
 
 pub(super) struct Multicast {
     target: SocketAddr,
     wanted: InterfaceSelection,
-    /// Whether the fault of one interface doesn't matter while another one works.
+    /// Whether the faults of single interfaces are ignored while another interface or the fallback works.
     is_lenient: bool,
     /// Whether the system delivers packets of joined groups to our socket.
     hears: bool,
     /// The most important first.
     memberships: Vec<Membership>,
-    /// Names of interfaces to which the route has led.
+    /// The names of the interfaces that have had the route to the group.
     remembered: Vec<String>,
     /// Why the last scan failed, or the interfaces that it didn't find.
     missing: Vec<Fault>,
@@ -78,7 +78,7 @@ impl Multicast {
         chosen.interfaces
     }
 
-    /// Like [`choose`](Self::choose) after a scan that failed. What an `earlier` one found is the better guess.
+    /// Replaces [`choose`](Self::choose) after a scan that failed. If an `earlier` scan worked, its choice is kept.
     pub(super) fn guess(
         &mut self,
         fault: Fault,
@@ -102,7 +102,7 @@ impl Multicast {
         let mut old = std::mem::take(&mut self.memberships);
         for interface in chosen {
             let membership = match old.iter().position(|old| *old.interface() == interface) {
-                Some(place) => old.swap_remove(place),
+                Some(index) => old.swap_remove(index),
                 None => Membership::new(self.target.ip(), interface),
             };
             self.memberships.push(membership);
@@ -124,13 +124,9 @@ impl Multicast {
         while let [membership, lesser @ ..] = rest {
             if !membership.is_joined() {
                 outbox.events.extend(membership.join(now, network));
-                // While the route's interface was down, another one may have taken the last membership.
-                if membership.limit_error().is_some()
-                    && Some(membership.interface().index) == routed
-                    && let Some(least) = lesser.iter_mut().rfind(|other| other.is_joined())
-                {
-                    outbox.events.extend(least.leave(network));
-                    outbox.events.extend(membership.join(now, network));
+                let has_route = Some(membership.interface().index) == routed;
+                if has_route && membership.limit_error().is_some() {
+                    evict_and_join(now, membership, lesser, network, outbox);
                 }
                 outbox.wants_burst |= membership.is_joined();
             }
@@ -138,7 +134,7 @@ impl Multicast {
         }
     }
 
-    /// Joins again where our own heartbeats don't return, or connected peers are `overdue`. Returns whether that failed.
+    /// Rejoins where our own heartbeats don't return, or expected peers are `overdue`. Returns whether a join failed.
     pub(super) fn heal(
         &mut self,
         now: Time,
@@ -147,14 +143,14 @@ impl Multicast {
         network: &mut impl Network,
         outbox: &mut Outbox,
     ) -> bool {
-        let silent_since = (self.overrun_at + overdue <= now).then(|| now.saturating_sub(overdue));
         let mut has_failed = false;
         for membership in &mut self.memberships {
-            let Some(symptom) = membership.symptom(now, silent_since, &is_expected) else {
+            let Some(symptom) = membership.symptom(now, overdue, self.overrun_at, &is_expected)
+            else {
                 continue;
             };
             match symptom {
-                // A burst soon shows whether it helped.
+                // A burst shows quickly whether our heartbeats return after the rejoin.
                 Symptom::Deaf => outbox.wants_burst = true,
                 Symptom::PeersSilent => {
                     let interface = membership.interface().clone();
@@ -174,7 +170,8 @@ impl Multicast {
         let Some(membership) = self.memberships.iter_mut().find(|it| it.interface() == by) else {
             return;
         };
-        // A burst soon shows whether we are deaf.
+        // This is asked before the present heartbeat is counted, so it is about the previous one. If that didn't return,
+        // a burst shows within a second whether we are deaf, instead of after several gaps.
         if result.is_ok() && self.hears && membership.has_missed_one() {
             outbox.wants_burst = true;
         }
@@ -190,7 +187,7 @@ impl Multicast {
 
     /// The multicast of another node was heard.
     pub(super) fn heard(&mut self, now: Time, meta: &RecvMeta, scan: &Scan, peer: PeerInfo<'_>) {
-        // Nodes of this host are heard whatever the network does.
+        // Nodes of this host are heard even if the switch has forgotten us, so they don't show that a membership works.
         if scan.has_address(meta.source.ip()) {
             return;
         }
@@ -238,18 +235,24 @@ impl Multicast {
         faults
     }
 
-    /// The chosen interfaces, and those that are missing.
-    pub(super) fn status(&self, now: Time) -> Vec<MembershipStatus> {
+    /// The chosen interfaces, and those that are missing. `fallback_on` returns the broadcast address that is in use.
+    pub(super) fn status(
+        &self,
+        now: Time,
+        fallback_on: impl Fn(&InterfaceAddress) -> Option<IpAddr>,
+    ) -> Vec<MembershipStatus> {
         let chosen = self.memberships.iter().map(|membership| {
             let mut faults = membership.faults(self.target);
             if membership.limit_error().is_some() {
                 faults.extend(self.limit_fault());
             }
-            MembershipStatus { faults, ..membership.status(now) }
+            let broadcast = fallback_on(membership.interface());
+            MembershipStatus { faults, broadcast, ..membership.status(now) }
         });
         chosen.chain(self.missing.iter().filter_map(missing_status)).collect()
     }
 
+    /// One fault for all interfaces that aren't joined because the system allows no more memberships.
     fn limit_fault(&self) -> Option<Fault> {
         let error = self.memberships.iter().find_map(Membership::limit_error)?.clone();
         let beyond = self.memberships.iter().filter(|it| it.limit_error().is_some());
@@ -261,6 +264,22 @@ impl Multicast {
             some,
             error,
         })
+    }
+}
+
+/// Leaves the least important of the `lesser` memberships, so that the interface with the route can join.
+///
+/// While that interface was down, another one may have taken the last membership that the system allows.
+fn evict_and_join(
+    now: Time,
+    routed: &mut Membership,
+    lesser: &mut [Membership],
+    network: &mut impl Network,
+    outbox: &mut Outbox,
+) {
+    if let Some(least) = lesser.iter_mut().rfind(|other| other.is_joined()) {
+        outbox.events.extend(least.leave(network));
+        outbox.events.extend(routed.join(now, network));
     }
 }
 

@@ -11,7 +11,7 @@ pub(crate) struct Scan {
     routed: Option<u32>,
 }
 
-/// An IPv4 subnet that this host is in. The smallest one is the least.
+/// An IPv4 subnet that this host is in. `host_mask` is the first field, so that subnets are ordered by their size.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Subnet {
     host_mask: u32,
@@ -58,7 +58,8 @@ impl Scan {
         self.interface(index).map(|found| found.name.clone())
     }
 
-    /// The interface by which a packet from this address comes, as far as the address shows it.
+    /// Guesses the interface by which a packet from this address came: the only one that has the address, or else the one
+    /// whose subnet contains it.
     pub(super) fn interface_towards(&self, address: IpAddr) -> Option<u32> {
         let mut owners = self.all().filter(|found| found.address == address);
         match (owners.next(), owners.next()) {
@@ -79,7 +80,9 @@ impl Scan {
         self.subnet(address).map(|subnet| subnet.broadcast.into())
     }
 
-    /// This address, and the others of its interface. Several interfaces may have the same link-local address.
+    /// The addresses that a heartbeat lists: `source`, then the others of its interface.
+    ///
+    /// Pass the `index` of that interface if it is known, because several may have the same link-local address.
     pub(crate) fn listing(&self, source: IpAddr, index: Option<u32>) -> Vec<IpAddr> {
         let index = index.or_else(|| self.interface_towards(source));
         let others =
