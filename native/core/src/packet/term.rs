@@ -28,7 +28,7 @@ const ATOM_UTF8: u8 = 118;
 pub(super) const SMALL_ATOM_UTF8: u8 = 119;
 const V4_PORT: u8 = 120;
 
-/// Levels of terms within terms. Each takes a frame on the small stack of a dirty scheduler.
+/// The limit on nested terms. Each level takes a frame on the small stack of a dirty scheduler.
 const MAX_DEPTH: usize = 32;
 
 /// Returns the atom at the start, and what follows it.
@@ -49,7 +49,9 @@ pub(super) fn read_atom(bytes: &[u8]) -> Option<(Cow<'_, str>, &[u8])> {
     }
 }
 
-/// Returns what follows this many terms. Each takes a byte at least, so a forged count costs nothing.
+/// Returns what follows this many terms.
+///
+/// Each term takes at least one byte, so the loop fails at the end of the packet, however large a forged count is.
 pub(super) fn skip(mut bytes: &[u8], terms: usize, depth: usize) -> Option<&[u8]> {
     for _ in 0..terms {
         bytes = skip_one(bytes, depth)?;

@@ -7,8 +7,9 @@ use std::{
 
 use rand_core::Rng;
 
-/// A moment of the monotonic clock, which never runs backwards. In nanoseconds: a peer has a dozen, and a `Duration` is
-/// twice as large.
+/// A moment of the monotonic clock, which never runs backwards.
+///
+/// It is stored as nanoseconds, because each peer holds a dozen moments and a `Duration` is twice as large.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u64);
 
@@ -37,7 +38,7 @@ impl Time {
         Duration::from_nanos(self.0)
     }
 
-    /// The moment this long ago, or else zero.
+    /// The moment `length` earlier, but not before [`ZERO`](Self::ZERO).
     pub(crate) fn saturating_sub(self, length: Duration) -> Self {
         Self::after(self.since_zero().saturating_sub(length))
     }
