@@ -67,7 +67,7 @@ defmodule NativeGossip.Finding do
     }
   end
 
-  @doc "Returns a finding of a status, a doctor's report or a map as the log prints it."
+  @doc "Returns a finding of a status, a doctor's report or a `NativeGossip.ClusterMap` as the log prints it."
   @spec sentence(%{:code => term, :seen => term, :fix => term, optional(atom) => term}) ::
           String.t()
   def sentence(%{code: code, seen: seen, fix: fix}) do

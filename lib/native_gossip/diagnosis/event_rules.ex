@@ -29,18 +29,20 @@ defmodule NativeGossip.Diagnosis.EventRules do
   @doc "The finding that an event reports, if any."
   @spec of_event(Event.t()) :: Finding.t() | nil
   def of_event({:packets_refused, %{cause: :doctor}}), do: nil
-  def of_event({:packets_refused, fields} = event), do: at_level_of(event, fields.cause, fields)
-  def of_event({:option_warning, fields} = event), do: at_level_of(event, fields.warning, fields)
+  def of_event({:packets_refused, fields} = event), do: event_finding(event, fields.cause, fields)
+
+  def of_event({:option_warning, fields} = event),
+    do: event_finding(event, fields.warning, fields)
 
   def of_event({:fault_raised, fields} = event) do
-    at_level_of(event, fields.fault, with_host_facts(fields))
+    event_finding(event, fields.fault, with_host_facts(fields))
   end
 
   def of_event({:seed_unresolved, fields} = event) do
-    at_level_of(event, :seed_unresolved, fields)
+    event_finding(event, :seed_unresolved, fields)
   end
 
-  def of_event({:node_unnamed, _fields} = event), do: at_level_of(event, :not_alive, [])
+  def of_event({:node_unnamed, _fields} = event), do: event_finding(event, :not_alive, [])
   def of_event({:node_stopped, _fields}), do: Finding.new(:not_alive)
   def of_event({:twin_awaited, fields}), do: Finding.new(:twin, Map.put(fields, :waiting, true))
   def of_event({:peer_unreachable, fields}), do: Finding.new(:not_connected, fields)
@@ -63,7 +65,7 @@ defmodule NativeGossip.Diagnosis.EventRules do
     Finding.new(:clock, node: node, off_ms: off_ms, direction: direction)
   end
 
-  defp at_level_of({name, fields}, code, facts) do
+  defp event_finding({name, fields}, code, facts) do
     %{Finding.new(code, facts) | level: level(name, fields)}
   end
 

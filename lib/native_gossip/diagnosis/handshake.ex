@@ -66,7 +66,7 @@ defmodule NativeGossip.Diagnosis.Handshake do
     case judge_status(receive_packet(socket, facts.timeout_ms), transport) do
       :challenge_follows -> judge_challenge(receive_packet(socket, facts.timeout_ms), node, facts)
       {:refused_as, status} -> {:ok, %{facts | status: status}}
-      cause -> {cause, facts}
+      outcome -> {outcome, facts}
     end
   end
 

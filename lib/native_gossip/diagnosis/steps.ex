@@ -15,16 +15,36 @@ defmodule NativeGossip.Diagnosis.Steps do
 
   @spec walk(node, Dialling.t(), facts :: map) :: {atom, map}
   def walk(node, %Dialling{carrier: {family, _transport}} = dialling, facts) do
-    resolver = if Directory.resolving() != [], do: dialling.epmd
-    facts = %{facts | family: family, proto_dist: Distribution.proto_dist(), resolver: resolver}
-    target = %Dialler{name: ~c"#{facts.name}", host: ~c"#{facts.host}", family: family}
-    place = if dialling.heard, do: dialling.heard, else: place(target, resolver)
+    facts = %{
+      facts
+      | family: family,
+        proto_dist: Distribution.proto_dist(),
+        resolver: resolver(dialling)
+    }
 
-    case candidates(target, place) do
-      [] -> walk_by_name(node, dialling, facts, target, place)
-      candidates -> walk_each(node, dialling, facts, candidates)
+    target = %Dialler{name: ~c"#{facts.name}", host: ~c"#{facts.host}", family: family}
+
+    case place(dialling, target) do
+      nil -> walk_by_name(node, dialling, facts, target)
+      place -> walk_by_place(node, dialling, facts, target, place)
     end
   end
+
+  # The epmd module that is in use, if a topology has the option `resolve`.
+  defp resolver(dialling), do: if(Directory.resolving() == [], do: nil, else: dialling.epmd)
+
+  # What the node's heartbeats say about its addresses and its port. A doctor outside a node has heard that itself.
+  defp place(%Dialling{heard: %{} = place}, _target), do: place
+
+  defp place(%Dialling{epmd: NativeGossip.Epmd}, target) do
+    case Dialler.heard(target) do
+      {_entry, place} -> place
+      nil -> nil
+    end
+  end
+
+  # Without our epmd module, a dial doesn't use the heartbeats, so neither does the probe.
+  defp place(_dialling, _target), do: nil
 
   defp walk_from_address(node, dialling, %{address: address} = facts) do
     facts = %{facts | routed_on: Evidence.route(address), on_link?: Address.on_link?(address)}
@@ -35,19 +55,14 @@ defmodule NativeGossip.Diagnosis.Steps do
     end
   end
 
-  ## A node that `resolve` has addresses for
+  ## A node that `resolve` has a place for
 
-  # What the node's heartbeats say about its addresses and its port. A dial only uses that with our epmd module.
-  defp place(target, NativeGossip.Epmd) do
-    case Dialler.heard(target) do
-      {_entry, place} -> place
-      nil -> nil
+  defp walk_by_place(node, dialling, facts, target, place) do
+    case candidates(target, place) do
+      [] -> walk_without_candidates(node, dialling, facts, target, place)
+      candidates -> walk_each(node, dialling, facts, candidates)
     end
   end
-
-  defp place(_target, _another_resolver), do: nil
-
-  defp candidates(_target, nil), do: []
 
   defp candidates(target, place) do
     named = Dialler.named_address(target)
@@ -67,10 +82,11 @@ defmodule NativeGossip.Diagnosis.Steps do
       |> take_until_success()
 
     tried =
-      for {cause, facts} <- walks, do: {{facts.address, facts.port || facts.epmd_port}, cause}
+      for {outcome, walked} <- walks,
+          do: {{walked.address, walked.port || walked.epmd_port}, outcome}
 
-    {cause, facts} = Enum.min_by(walks, &rank/1)
-    {cause, %{facts | tried: Enum.uniq(tried)}}
+    {outcome, walked} = Enum.min_by(walks, &rank/1)
+    {outcome, %{walked | tried: Enum.uniq(tried)}}
   end
 
   defp put_candidate(facts, {address, :epmd}), do: %{facts | address: address}
@@ -83,15 +99,37 @@ defmodule NativeGossip.Diagnosis.Steps do
     end)
   end
 
-  # One candidate that works is enough. Otherwise, the obstacle that counts is where the heartbeats come from.
+  # One candidate that works is enough. Otherwise, report the obstacle at the address that the heartbeats come from.
   defp rank({:ok, _facts}), do: 0
   defp rank({_obstacle, %{address: address, heard_from: address}}), do: 1
   defp rank(_elsewhere), do: 2
 
-  ## Any other node
+  # The heartbeats prove no address of the carrier's family, and the name didn't resolve at once. It may still, with more time.
+  defp walk_without_candidates(node, dialling, facts, target, place) do
+    case Deadline.within(facts.timeout_ms, fn -> :inet.getaddrs(target.host, target.family) end) do
+      {:ok, addresses} -> walk_from_address(node, dialling, put_addresses(facts, addresses))
+      {:error, reason} -> explain_place(%{facts | reason: reason}, place)
+    end
+  end
 
-  defp walk_by_name(node, dialling, facts, target, place) do
-    case Deadline.within(facts.timeout_ms, fn -> look_up(target, dialling.epmd, place) end) do
+  defp explain_place(facts, place) do
+    cond do
+      # They are all of the other family.
+      place.addresses != [] -> {:family, facts}
+      signed_from_link_local?(place) -> {:family, %{facts | link_local_only?: true}}
+      true -> explain_name(facts)
+    end
+  end
+
+  # Only signed heartbeats name a port.
+  defp signed_from_link_local?(%{source: source, port: port}) do
+    source != nil and port != 0 and Address.link_local?(source)
+  end
+
+  ## A node that is dialled by its name
+
+  defp walk_by_name(node, dialling, facts, target) do
+    case Deadline.within(facts.timeout_ms, fn -> look_up(target, dialling.epmd) end) do
       {:ok, addresses} ->
         walk_from_address(node, dialling, put_addresses(facts, List.wrap(addresses)))
 
@@ -99,20 +137,18 @@ defmodule NativeGossip.Diagnosis.Steps do
         walk_from_address(node, dialling, put_addresses(%{facts | port: port}, [address]))
 
       {:error, reason} ->
-        unresolved(%{facts | reason: reason}, place)
+        explain_name(%{facts | reason: reason})
 
       other ->
         {:name_unresolved, %{facts | reason: other}}
     end
   end
 
-  # A node with a place only gets here if it has no candidates. `NativeGossip.Epmd` would find none either, so this asks
-  # the resolver directly.
-  defp look_up(target, module, place) do
-    _ = Code.ensure_loaded(module)
+  defp look_up(target, epmd_module) do
+    _ = Code.ensure_loaded(epmd_module)
 
-    if place == nil and module != :erl_epmd and function_exported?(module, :address_please, 3) do
-      module.address_please(target.name, target.host, target.family)
+    if epmd_module != :erl_epmd and function_exported?(epmd_module, :address_please, 3) do
+      epmd_module.address_please(target.name, target.host, target.family)
     else
       :inet.getaddrs(target.host, target.family)
     end
@@ -122,24 +158,9 @@ defmodule NativeGossip.Diagnosis.Steps do
     %{facts | address: first, addresses: Enum.take(addresses, @listed_addresses)}
   end
 
-  defp unresolved(facts, place) do
-    cond do
-      proves_other_family?(place) -> {:family, facts}
-      signed_from_link_local?(place) -> {:family, %{facts | link_local_only?: true}}
-      resolves_in_other_family?(facts) -> {:family, facts}
-      true -> {:name_unresolved, facts}
-    end
+  defp explain_name(facts) do
+    if resolves_in_other_family?(facts), do: {:family, facts}, else: {:name_unresolved, facts}
   end
-
-  # An address of the carrier's family would have been a candidate. There was none, so any address is of the other family.
-  defp proves_other_family?(place), do: place != nil and place.addresses != []
-
-  # Only signed heartbeats name a port.
-  defp signed_from_link_local?(%{source: source, port: port}) when source != nil and port != 0 do
-    Address.link_local?(source)
-  end
-
-  defp signed_from_link_local?(_unheard_or_unsigned), do: false
 
   defp resolves_in_other_family?(%{host: host, family: family}) do
     lookup = fn -> :inet.getaddr(~c"#{host}", Address.other_family(family)) end

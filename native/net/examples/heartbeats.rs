@@ -200,6 +200,6 @@ impl Senders {
             echoes: Default::default(),
         });
         let trailer = Trailer { is_leaving: false, stamp, label: self.label, signed };
-        packet::encode_with(name, &trailer, &self.ring, Form::Sealed(iv))
+        packet::encode_with_trailer(name, &trailer, &self.ring, Form::Sealed(iv))
     }
 }

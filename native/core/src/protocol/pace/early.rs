@@ -1,7 +1,10 @@
 //! Early heartbeats, for nodes that should hear us soon.
 //!
 //! Answers and bursts share one budget, so they can never cause a storm. It is a token bucket whose refill time grows
-//! with the cluster. An answer costs one token, and so does a whole burst.
+//! with the cluster. An answer costs one token, and so does a whole burst, after its last heartbeat.
+//!
+//! The tokens aren't counted. The bucket stores when it will be full again, and each token that is taken moves that time
+//! by one refill time.
 
 use std::time::Duration;
 
@@ -12,16 +15,20 @@ use crate::util::{Time, random_below};
 /// Heartbeats in a burst. There are several because some packets get lost.
 pub(super) const BURST: u8 = 4;
 
-/// The gaps within a burst are this long, and up to that much longer.
+/// The shortest gap within a burst.
 const BURST_GAP: Duration = Duration::from_millis(50);
+
+/// A random time up to this is added to each gap within a burst.
 const BURST_SPREAD: Duration = Duration::from_millis(300);
 
 /// Two early heartbeats are at least this far apart, and at least half a slot, so that one heartbeat answers all the
 /// newcomers that were heard in between.
 const SHORTEST_GAP: Duration = Duration::from_millis(10);
 
-/// The tokens of a full budget, and the shortest time in which one is refilled.
-const AT_ONCE: u32 = 30;
+/// The tokens of a full budget.
+const CAPACITY: u32 = 30;
+
+/// The time in which a small cluster's budget gains a token.
 const SHORTEST_REFILL: Duration = Duration::from_secs(1);
 
 /// The budget saves up the tokens of this time at most. So a large cluster, whose refill is slow, has fewer at once.
@@ -52,8 +59,9 @@ impl Early {
 
     /// The first moment from `now` on at which the budget allows another early heartbeat.
     pub(super) fn allowed_at(&self, now: Time, slot: Duration) -> Time {
-        let credit = (refill(slot) * (AT_ONCE - 1)).min(LONGEST_CREDIT);
-        let in_budget_at = self.full_at.saturating_sub(credit);
+        // The bucket has its first token this long before it is full.
+        let time_to_fill = (refill(slot) * (CAPACITY - 1)).min(LONGEST_CREDIT);
+        let in_budget_at = self.full_at.saturating_sub(time_to_fill);
         let apart_at = self.sent_at + (slot / 2).max(SHORTEST_GAP);
         now.max(in_budget_at).max(apart_at)
     }
@@ -88,7 +96,7 @@ impl Early {
     }
 }
 
-/// The time in which the budget gains a token. With four slots, sustained answers use a quarter of the cluster's rate.
+/// The time in which the budget gains a token. A refill time of four slots limits sustained answers to a quarter of the cluster's rate.
 fn refill(slot: Duration) -> Duration {
     SHORTEST_REFILL.max(4 * slot)
 }
