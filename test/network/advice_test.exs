@@ -69,7 +69,7 @@ defmodule NativeGossip.Network.AdviceTest do
     Beam.kill(one)
   end
 
-  test "a pod without seeds is told so", %{network: network} do
+  test "the status of a pod without seeds mentions them", %{network: network} do
     [without, with_seeds] =
       for {number, seeds} <- [{1, []}, {2, ["10.77.0.1"]}] do
         pod = Lan.room(Lan.host(network, number), env: [{"KUBERNETES_SERVICE_HOST", "10.96.0.1"}])

@@ -81,7 +81,7 @@ defmodule NativeGossip.Dev.Network.Filter do
   def drop_tcp(host, port),
     do: add_rules(host, :drops, input: "iifname != lo tcp dport #{port} drop")
 
-  @doc "Packets of more than 1400 bytes don't reach the host, and their sender isn't told."
+  @doc "Packets of more than 1400 bytes don't reach the host, and their sender gets no error."
   @spec drop_large(Host.t()) :: :ok
   def drop_large(host),
     do: add_rules(host, :drops, input: "iifname != lo meta length > 1400 drop")
