@@ -9,6 +9,17 @@ defmodule NativeGossip.Test.Build do
   def copy(folder) do
     build = Path.join(folder, "build")
     {_, 0} = System.cmd("cp", ["-RLp", Mix.Project.build_path(), build])
+    remove_erlang_manifests(build)
     [{"MIX_ENV", "test"}, {"MIX_BUILD_PATH", build}]
+  end
+
+  # They list the modules of an Erlang dependency, such as telemetry, by their paths in the original build. Mix would
+  # delete those files as leftovers.
+  defp remove_erlang_manifests(build) do
+    libraries = Path.join(build, "lib")
+
+    for library <- File.ls!(libraries) do
+      File.rm_rf!(Path.join([libraries, library, ".mix/compile.erlang"]))
+    end
   end
 end
