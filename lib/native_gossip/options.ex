@@ -118,7 +118,7 @@ defmodule NativeGossip.Options do
     end
   end
 
-  # No type accepts nil, so it is only valid where it is the default.
+  # No type accepts nil, so nil is only valid for an option whose default is nil.
   defp parse(spec, value) do
     if value === spec[:default], do: {:ok, value}, else: Type.parse(spec[:type], value)
   end

@@ -140,8 +140,8 @@ defmodule NativeGossip.Topology.Dialler do
   defp checks_timeout(%{gone: true}, candidates), do: @address_head_start * length(candidates)
   defp checks_timeout(%{gone: false}, _candidates), do: :infinity
 
-  # `global` dials each node that a peer has, often before its first heartbeat arrives or any peer knows where it is. If that
-  # dial fails, `global` cuts other connections. So the search repeats for as long as `global` expects the node.
+  # `global` dials each node that a peer is connected to, often before any peer can give us its address. If that dial
+  # fails, `global` cuts other connections. So the search repeats for as long as `global` expects the node.
   defp search(target) do
     case search_once(target) do
       {:ok, endpoint} -> {:ok, endpoint}
