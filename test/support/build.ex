@@ -18,8 +18,8 @@ defmodule NativeGossip.Test.Build do
   defp remove_erlang_manifests(build) do
     libraries = Path.join(build, "lib")
 
-    for library <- File.ls!(libraries) do
+    Enum.each(File.ls!(libraries), fn library ->
       File.rm_rf!(Path.join([libraries, library, ".mix/compile.erlang"]))
-    end
+    end)
   end
 end
