@@ -3,6 +3,7 @@ defmodule NativeGossip.AwaitTest do
 
   alias NativeGossip.Await
   alias NativeGossip.Dev.{Beam, Epmd, FreePort, Inside, Lan}
+  alias NativeGossip.Test.Global
 
   test "an application starts once its cluster is there, or after the timeout" do
     epmd = Epmd.start_link(address: "127.0.0.1")
@@ -36,6 +37,42 @@ defmodule NativeGossip.AwaitTest do
 
     assert {:error, {:cluster_incomplete, %{connected: [_]}}} =
              Beam.call(a, Await, :start_link, [[nodes: 2, timeout: 0, on_timeout: :fail]])
+  end
+
+  test "it waits until global has the names of the connected nodes" do
+    epmd = Epmd.start_link(address: "127.0.0.1")
+    [old, new] = for name <- ~w(old new), do: Global.start(epmd, name)
+    :yes = Global.register(old, :singleton)
+    Global.lock(old)
+    Global.connect(new, old)
+
+    # The connection is enough for `:ok`, and for a start.
+    assert {:ok, seen} = Beam.call(new, NativeGossip, :await, [:lan, [nodes: 1, timeout: 300]])
+    assert seen.waited_ms >= 300
+    options = [nodes: 1, timeout: 0, on_timeout: :fail]
+    assert Beam.call(new, Await, :start_link, [options]) == :ignore
+    assert List.last(Lan.lines(new, :warning)) =~ "`global` hasn't got their names yet"
+
+    Global.release(old)
+    assert Beam.call(new, Await, :start_link, [[nodes: 1, timeout: 60_000]]) == :ignore
+    assert Global.owner(new, :singleton) == old.name
+  end
+
+  test "it doesn't wait for names that never come" do
+    epmd = Epmd.start_link(address: "127.0.0.1")
+
+    for {name, args} <- [
+          apart: ~w(-connect_all false),
+          grouped: ~w(-kernel global_groups [{group,['grouped@127.0.0.1']}])
+        ] do
+      beams = [Global.start(epmd, "beside_#{name}"), Global.start(epmd, "#{name}", args)]
+      apply(Global, :connect, beams)
+
+      for beam <- beams do
+        options = [nodes: 1, timeout: 3_600_000]
+        assert {:ok, _seen} = Beam.call(beam, NativeGossip, :await, [:lan, options])
+      end
+    end
   end
 
   @tag :capture_log

@@ -12,6 +12,21 @@ defmodule NativeGossip.Otp do
   @typedoc "A TCP port with its file descriptor."
   @opaque socket :: {port, integer}
 
+  @typedoc """
+  What one node's `global` is doing.
+
+    * `done`: the nodes with which it has exchanged names
+    * `working`: those with which it is doing that, however slowly
+    * `connections`: its ID for the connection to each node
+    * `lockers`: the nodes that hold its lock for an exchange
+  """
+  @type global_view :: %{
+          done: [node],
+          working: [node],
+          connections: %{node => integer},
+          lockers: [node]
+        }
+
   @type setup_failure ::
           :cookie
           | :not_allowed
@@ -26,6 +41,9 @@ defmodule NativeGossip.Otp do
 
   # In ms. `global` blocks while it sends to a full connection, so a call to it needs a short timeout.
   @global_timeout 500
+
+  # The version of `global`'s protocol that `global_view/1` and `restart_exchange/3` were written for.
+  @global_protocol 8
 
   # How long to wait for net_kernel to note a new connection: a second at most.
   @settle_tries 200
@@ -231,6 +249,57 @@ defmodule NativeGossip.Otp do
         left_ms = Process.read_timer(timer) || 0
         %{reporter: reporter, lost: lost, age_ms: @loss_kept_ms - left_ms}
       end
+    end)
+  end
+
+  @doc """
+  The view of a node's `global`, or nil if that isn't meant to know all nodes (`connect_all false`, global groups). The node
+  needn't have this library. There is no timeout.
+  """
+  @spec global_view(node) :: global_view | nil
+  def global_view(node) do
+    server = {:global_name_server, node}
+
+    or_else(nil, fn ->
+      @global_protocol = GenServer.call(server, :get_protocol_version, :infinity)
+      false = :erpc.call(node, :global_group, :group_configured, [])
+      locks = :erpc.call(node, :ets, :lookup, [:global_locks, :global])
+
+      {:state, {:conf, true = _connect_all, _}, %{} = known, synced, resolvers, _, _, _, _, _, _} =
+        GenServer.call(server, :info, :infinity)
+
+      %{
+        done: Enum.filter(synced, &is_map_key(known, &1)),
+        working: Enum.map(resolvers, fn {other, _tag, _resolver} -> other end),
+        connections: for({{:connection_id, other}, id} <- known, into: %{}, do: {other, id}),
+        # A lock for an exchange is requested by a pair of processes, one on each node.
+        lockers: for({:global, [_, _] = pair, _} <- locks, pid <- pair, do: node(pid))
+      }
+    end)
+  end
+
+  @doc """
+  Makes `global` on this node and on a peer forget each other, and exchange their names again. These are the messages with
+  which `global_group` takes a connected node out and back in. `global` ignores them if the connection has changed since the
+  views were taken. There is no timeout.
+  """
+  @spec restart_exchange(peer :: node, here :: global_view, there :: global_view) :: :ok
+  def restart_exchange(peer, here, there) do
+    id_here = Map.get(here.connections, peer, :not_connected)
+    id_there = Map.get(there.connections, node(), :not_connected)
+
+    tell_both = fn change ->
+      _ = Process.send({:global_name_server, peer}, {change, node(), id_there}, [:noconnect])
+      send(:global_name_server, {change, peer, id_here})
+    end
+
+    or_else(:ok, fn ->
+      tell_both.(:group_nodedown)
+
+      # Both ends must have forgotten each other before either starts again. The peer answers this once it has.
+      _ = GenServer.call({:global_name_server, peer}, :get_protocol_version, :infinity)
+      tell_both.(:group_nodeup)
+      :ok
     end)
   end
 

@@ -37,6 +37,7 @@ defmodule NativeGossip.Telemetry do
   | `wanted`, `reason` | an entry of `multicast_if` (`{:name, name}` or `{:address, address}`), and why it is unusable |
   | `failing`, `missing`, `of`, `some` | how many seeds or interfaces fail, out of how many, and the first three |
   | `awaited`, `outcome`, `alive` | the `:nodes` option, `:ok` or `:error`, and whether this node has a name |
+  | `names_missing` | whether the nodes were connected in time, but `global` didn't have their names yet |
   | `connected`, `absent`, `heard`, `waited_ms` | see `NativeGossip.await/2` |
   | `option`, `suggestion` | a key of the config, and the option that it resembles |
   | `expected` | whether it is probably harmless, and so only an info: a missing name or secret, a seed that isn't listed yet, or multicast that fails on a node with seeds |

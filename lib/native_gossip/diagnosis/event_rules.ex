@@ -17,6 +17,7 @@ defmodule NativeGossip.Diagnosis.EventRules do
   def level(:packets_refused, %{cause: cause, alone: false}) when cause in @foreign, do: :info
   def level(:packets_refused, %{cause: cause}), do: Table.level(cause)
   def level(:clock_moved, %{off_ms: 0}), do: :info
+  def level(:cluster_awaited, %{names_missing: true}), do: :warning
   def level(:cluster_awaited, %{outcome: :ok}), do: :info
   def level(:cluster_awaited, %{alive: false}), do: :info
   def level(:node_unnamed, %{expected: true}), do: :info

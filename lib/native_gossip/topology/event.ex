@@ -69,7 +69,7 @@ defmodule NativeGossip.Topology.Event do
     peer_connected: [:address],
     peer_disconnected: [:heartbeats_arrive],
     seed_unresolved: [:expected],
-    cluster_awaited: [:heard, :on_timeout],
+    cluster_awaited: [:heard, :on_timeout, :names_missing],
     node_unnamed: [:expected],
     option_warning: [:address, :expected, :group, :other, :option, :suggestion]
   ]

@@ -1,0 +1,85 @@
+defmodule NativeGossip.Test.Global do
+  @moduledoc "Nodes on the loopback, and what a user sees of their `global`."
+
+  alias NativeGossip.Dev.{Await, Beam, Epmd}
+
+  @doc "Starts a node without a topology."
+  @spec start(Epmd.t(), String.t(), args :: [String.t()]) :: Beam.t()
+  def start(epmd, name, args \\ []) do
+    args = ~w(-kernel inet_dist_use_interface {127,0,0,1}) ++ args
+    Beam.start_link(name: "#{name}@127.0.0.1", epmd_port: epmd.port, args: args)
+  end
+
+  @spec connect(Beam.t(), Beam.t()) :: true
+  def connect(from, to), do: true = Beam.call(from, Node, :connect, [to.name])
+
+  @doc "Registers a new process of the node under a global name."
+  @spec register(Beam.t(), name :: term, resolve :: function) :: :yes | :no
+  def register(beam, name, resolve \\ &:global.random_exit_name/3) do
+    Beam.call(beam, __MODULE__, :register_here, [name, resolve])
+  end
+
+  @doc false
+  @spec register_here(term, function) :: :yes | :no
+  def register_here(name, resolve) do
+    :global.register_name(name, spawn(Process, :sleep, [:infinity]), resolve)
+  end
+
+  @doc "The node on which this one finds a global name, or nil."
+  @spec owner(Beam.t(), name :: term) :: node | nil
+  def owner(beam, name) do
+    case Beam.call(beam, :global, :whereis_name, [name]) do
+      :undefined -> nil
+      pid -> node(pid)
+    end
+  end
+
+  @doc "Waits until these nodes are connected, and `:global.sync/0` returns on each."
+  @spec await_sync([Beam.t()]) :: :ok
+  def await_sync(beams) do
+    _ = NativeGossip.Dev.Mesh.await(beams)
+    Enum.each(beams, &(:ok = Beam.call(&1, :global, :sync, [])))
+  end
+
+  @doc "Makes a node's `global` forget a connected node, as it does after a dial that failed late."
+  @spec forget(Beam.t(), Beam.t()) :: :ok
+  def forget(beam, other) do
+    connections = Beam.call(beam, :erlang, :nodes, [:visible, %{connection_id: true}])
+    message = {:group_nodedown, other.name, connections[other.name].connection_id}
+    ^message = Beam.call(beam, Kernel, :send, [:global_name_server, message])
+    _state = Beam.call(beam, :global, :info, [])
+    :ok
+  end
+
+  @doc "Takes a lock on all nodes, until `release/1`. With `:global`, it is the one that exchanges and registrations need."
+  @spec lock(Beam.t(), resource :: term) :: :ok
+  def lock(beam, resource \\ :global) do
+    _holder = Beam.call(beam, Kernel, :spawn, [__MODULE__, :hold_lock, [resource]])
+    await_blocked(beam)
+  end
+
+  @doc false
+  @spec hold_lock(term) :: term
+  def hold_lock(resource), do: :global.trans({resource, self()}, &block/0)
+
+  @doc "A function for name conflicts that keeps the first process, but only after `release/1`."
+  @spec slow_resolve(name :: term, pid, pid) :: pid
+  def slow_resolve(_name, first, _second) do
+    block()
+    first
+  end
+
+  @doc "Lets the node's lock holder or `slow_resolve/3` go on, if it has one."
+  @spec release(Beam.t()) :: term
+  def release(beam), do: Beam.call(beam, GenServer, :cast, [__MODULE__, :release])
+
+  defp block do
+    Process.register(self(), __MODULE__)
+    receive do: ({:"$gen_cast", :release} -> Process.unregister(__MODULE__))
+  end
+
+  defp await_blocked(beam) do
+    _ = Await.until("it blocks", fn -> Beam.call(beam, Process, :whereis, [__MODULE__]) end, & &1)
+    :ok
+  end
+end
