@@ -9,6 +9,8 @@ defmodule NativeGossip.OtpTest do
 
   alias NativeGossip.Dev.{Await, Beam, Epmd}
   alias NativeGossip.Otp
+  alias NativeGossip.Test.{CrossedDials, Global}
+  alias NativeGossip.Topology.{Deadline, NameExchange}
 
   @loopback {127, 0, 0, 1}
 
@@ -146,6 +148,54 @@ defmodule NativeGossip.OtpTest do
       assert loss.reporter in [a.name, b.name, c.name] and loss.lost in [a.name, b.name, c.name]
       assert loss.age_ms in 0..120_000
     end
+  end
+
+  test "global shows how far an exchange is, and starts it again", context do
+    [a, b] = Enum.map(~w(a b), &start(context, &1))
+    view = fn beam -> otp(a, :global_view, [beam.name]) end
+    :yes = Global.register(b, :singleton)
+    Global.lock(b)
+    assert connect(a, b)
+    Await.until("it is working", fn -> view.(a) end, &(&1.working == [b.name] and &1.done == []))
+
+    Global.release(b)
+    Global.await_sync([a, b])
+    assert view.(a).done == [b.name]
+
+    Global.forget(a, b)
+    assert %{done: [], working: []} = view.(a)
+    assert Global.owner(a, :singleton) == nil
+
+    :ok =
+      otp(a, :restart_exchange, [
+        b.name,
+        view.(a).connections[b.name],
+        view.(b).connections[a.name]
+      ])
+
+    Global.await_sync([a, b])
+    assert Global.owner(a, :singleton) == b.name
+  end
+
+  test "global shows which nodes hold its lock for an exchange", context do
+    [a, b] = Enum.map(~w(a b), &start(context, &1))
+    for beam <- [a, b], do: :yes = Global.register(beam, :singleton, &Global.slow_resolve/3)
+    assert connect(a, b)
+
+    lockers = fn -> Enum.sort(otp(a, :global_view, [a.name]).lockers) end
+    assert Await.until("both hold it", lockers, &(&1 == [a.name, b.name]))
+  end
+
+  # If this fails on all releases that we support, OTP has fixed the bug, and `GlobalGuard` can go.
+  test "global still loses track of a node if their dials cross", context do
+    [a, b, c] = Enum.map(~w(a b c), &start(context, &1, args: CrossedDials.flags()))
+    CrossedDials.introduce(a, b, c)
+
+    forgotten = fn -> Enum.flat_map([a, b], &Beam.call(&1, NameExchange, :forgotten, [])) end
+    Await.until("one has forgotten the other", forgotten, &(&1 != []))
+
+    sync = [3_000, &:global.sync/0]
+    assert {:error, :timeout} in Beam.call_all([a, b], Deadline, :within, sync)
   end
 
   test "without a distribution, nothing raises" do

@@ -3,7 +3,7 @@ defmodule NativeGossip.Application do
   use Application
 
   alias NativeGossip.Telemetry
-  alias NativeGossip.Topology.LogFilter
+  alias NativeGossip.Topology.{GlobalGuard, LogFilter}
 
   @impl true
   def start(_type, _args) do
@@ -12,7 +12,7 @@ defmodule NativeGossip.Application do
     :ok = Telemetry.attach_log()
     _ = LogFilter.add()
 
-    Supervisor.start_link([NativeGossip.Diagnosis.Witness],
+    Supervisor.start_link([NativeGossip.Diagnosis.Witness, GlobalGuard],
       strategy: :one_for_one,
       name: __MODULE__
     )

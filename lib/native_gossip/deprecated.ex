@@ -134,8 +134,11 @@ defmodule NativeGossip.Doctor.Kind do
 
   @spec of(code :: atom) :: {kind :: atom, expected :: String.t()}
   def of(code) do
-    {kind, {expected, _codes}} = Enum.find(@kinds, fn {_kind, {_, codes}} -> code in codes end)
-    {kind, expected}
+    case Enum.find(@kinds, fn {_kind, {_expected, codes}} -> code in codes end) do
+      {kind, {expected, _codes}} -> {kind, expected}
+      # A newer finding is its own kind.
+      nil -> {code, "this isn't found"}
+    end
   end
 end
 

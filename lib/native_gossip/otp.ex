@@ -280,13 +280,14 @@ defmodule NativeGossip.Otp do
 
   @doc """
   Makes `global` on this node and on a peer forget each other, and exchange their names again. These are the messages with
-  which `global_group` takes a connected node out and back in. `global` ignores them if the connection has changed since the
-  views were taken. There is no timeout.
+  which `global_group` takes a connected node out and back in. `global` ignores them unless they have its ID for the
+  connection. There is no timeout.
   """
-  @spec restart_exchange(peer :: node, here :: global_view, there :: global_view) :: :ok
-  def restart_exchange(peer, here, there) do
-    id_here = Map.get(here.connections, peer, :not_connected)
-    id_there = Map.get(there.connections, node(), :not_connected)
+  @spec restart_exchange(peer :: node, id_here :: integer | nil, id_there :: integer | nil) :: :ok
+  def restart_exchange(peer, id_here, id_there) do
+    # After a failed dial, `global` has forgotten the ID too.
+    id_here = id_here || :not_connected
+    id_there = id_there || :not_connected
 
     tell_both = fn change ->
       _ = Process.send({:global_name_server, peer}, {change, node(), id_there}, [:noconnect])

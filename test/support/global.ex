@@ -55,7 +55,9 @@ defmodule NativeGossip.Test.Global do
   @spec lock(Beam.t(), resource :: term) :: :ok
   def lock(beam, resource \\ :global) do
     _holder = Beam.call(beam, Kernel, :spawn, [__MODULE__, :hold_lock, [resource]])
-    await_blocked(beam)
+    holder = fn -> Beam.call(beam, Process, :whereis, [__MODULE__]) end
+    _pid = Await.until("it has the lock", holder, & &1)
+    :ok
   end
 
   @doc false
@@ -76,10 +78,5 @@ defmodule NativeGossip.Test.Global do
   defp block do
     Process.register(self(), __MODULE__)
     receive do: ({:"$gen_cast", :release} -> Process.unregister(__MODULE__))
-  end
-
-  defp await_blocked(beam) do
-    _ = Await.until("it blocks", fn -> Beam.call(beam, Process, :whereis, [__MODULE__]) end, & &1)
-    :ok
   end
 end

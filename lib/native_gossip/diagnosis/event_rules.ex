@@ -54,7 +54,8 @@ defmodule NativeGossip.Diagnosis.EventRules do
     clock_finding(node, off_ms)
   end
 
-  def of_event({name, fields}) when name in [:name_shared, :cookie_weak, :seeds_cut] do
+  def of_event({name, fields})
+      when name in [:name_shared, :global_stuck, :cookie_weak, :seeds_cut] do
     Finding.new(name, fields)
   end
 

@@ -4,7 +4,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
 
   alias NativeGossip.{Native, Peer, Status}
   alias NativeGossip.Diagnosis.{Causes, Rules}
-  alias NativeGossip.Topology.{Entry, Event, Loop, NodeWatch}
+  alias NativeGossip.Topology.{Entry, Event, GlobalGuard, Loop, NodeWatch}
 
   @typedoc "`peers` is empty unless asked for."
   @type t :: %{
@@ -19,7 +19,9 @@ defmodule NativeGossip.Diagnosis.Snapshot do
 
   @spec take(Entry.t(), :status | :peers) :: {:ok, t} | {:error, Exception.t()}
   def take(entry, wanted \\ :status) do
-    warnings = NodeWatch.warnings(entry) ++ entry.warnings ++ Entry.seed_warnings(entry)
+    warnings =
+      NodeWatch.warnings(entry) ++
+        GlobalGuard.warnings() ++ entry.warnings ++ Entry.seed_warnings(entry)
 
     case Loop.ask(entry, &read(&1, wanted)) do
       {:ok, reading} -> {:ok, new(reading, entry.topology, entry.options.seeds, warnings)}

@@ -56,6 +56,10 @@ defmodule NativeGossip.Output.Log do
     "disconnected from #{node_name(node)}: #{@disconnected[reason]}"
   end
 
+  def news(:global_repaired, %{node: node}) do
+    "`global` had lost track of #{node_name(node)}, so the two exchange their names again"
+  end
+
   def news(:packets_refused, %{cause: :doctor, source: source}) do
     "ignored a doctor's test packet from #{address(source)}"
   end

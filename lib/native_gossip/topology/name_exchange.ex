@@ -1,7 +1,7 @@
 defmodule NativeGossip.Topology.NameExchange do
   @moduledoc false
   # When two nodes connect, `global` on both takes a lock, and they *exchange* their names. Until then, each may register a
-  # name that the other one has. This module tells how far that has come.
+  # name that the other one has. This module tells how far that has come, and can start it again.
 
   alias NativeGossip.Otp
   alias NativeGossip.Topology.Deadline
@@ -9,13 +9,15 @@ defmodule NativeGossip.Topology.NameExchange do
   @typedoc """
     * `:done`: both ends have the other's names, or one of them isn't meant to
     * `:working`: the exchange is under way, however slowly
-    * `:stalled`: one end is neither done nor working on it. This has the views of this node and of the peer
+    * `:stalled`: one end is neither done nor working on it. This has what this node and the peer think of each other
   """
-  @type progress :: :done | :working | {:stalled, Otp.global_view(), Otp.global_view()}
+  @type progress :: :done | :working | {:stalled, here :: opinion, there :: opinion}
+
+  @type opinion :: %{state: :done | :working | :forgotten, connection: integer | nil}
 
   # In ms.
   @poll_ms 10
-  @view_timeout 1_000
+  @call_timeout 1_000
 
   @doc "Waits until this node has the names of these peers, unless they leave or never exchange any."
   @spec await([node], timeout) :: :ok | :timeout
@@ -68,19 +70,38 @@ defmodule NativeGossip.Topology.NameExchange do
   defp judge(peer, here, :busy), do: if(peer in here.done, do: :done, else: :working)
 
   defp judge(peer, here, there) do
+    {ours, theirs} = {opinion(here, peer), opinion(there, node())}
+
     cond do
-      peer in here.done and node() in there.done -> :done
+      ours.state == :done and theirs.state == :done -> :done
+      ours.state != :forgotten and theirs.state != :forgotten -> :working
       # An exchange between other nodes may be about to introduce these two.
       Enum.any?(here.lockers ++ there.lockers, &(&1 not in [node(), peer])) -> :working
-      follows?(here, peer) and follows?(there, node()) -> :working
-      true -> {:stalled, here, there}
+      true -> {:stalled, ours, theirs}
     end
   end
 
-  defp follows?(view, node), do: node in view.done or node in view.working
+  defp opinion(view, node) do
+    state =
+      cond do
+        node in view.done -> :done
+        node in view.working -> :working
+        true -> :forgotten
+      end
+
+    %{state: state, connection: view.connections[node]}
+  end
+
+  @doc "Starts a stalled exchange again. For about a second, the two lack each other's names, and they lose their locks on each other."
+  @spec restart(node, here :: opinion, there :: opinion) :: :ok
+  def restart(peer, here, there) do
+    restart = fn -> Otp.restart_exchange(peer, here.connection, there.connection) end
+    _done_or_busy = Deadline.within(@call_timeout, restart)
+    :ok
+  end
 
   defp view(node) do
-    case Deadline.within(@view_timeout, fn -> Otp.global_view(node) end) do
+    case Deadline.within(@call_timeout, fn -> Otp.global_view(node) end) do
       {:error, _timeout} -> :busy
       view -> view
     end

@@ -1,0 +1,183 @@
+defmodule NativeGossip.GlobalGuardTest.Case do
+  @moduledoc "The guard takes seconds to act, so its tests are in several modules, which run concurrently."
+  use ExUnit.CaseTemplate
+
+  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Lan}
+  alias NativeGossip.Topology.GlobalGuard
+
+  using do
+    quote do
+      import NativeGossip.GlobalGuardTest.Case
+      import NativeGossip.Test.Global
+
+      alias NativeGossip.Dev.{Await, Beam, Lan}
+    end
+  end
+
+  setup do
+    %{epmd: Epmd.start_link(address: "127.0.0.1")}
+  end
+
+  # Each topology has its own port, so only the tests connect nodes.
+  def guard(beam) do
+    Lan.join(beam, port: FreePort.udp(), multicast_if: "127.0.0.1")
+    beam
+  end
+
+  def repairs(beams), do: Enum.count(Enum.flat_map(beams, &Lan.lines/1), &(&1 =~ "lost track"))
+
+  def state(beam), do: Beam.call(beam, :sys, :get_state, [GlobalGuard])
+
+  def connections(beams) do
+    Beam.call_all(beams, :erlang, :nodes, [:visible, %{connection_id: true}])
+  end
+
+  def await_owner(beams, name) do
+    owners = fn -> Enum.uniq(Enum.map(beams, &NativeGossip.Test.Global.owner(&1, name))) end
+    Await.until("all agree on #{name}", owners, &match?([owner] when owner != nil, &1))
+  end
+end
+
+defmodule NativeGossip.GlobalGuardTest.Repairs do
+  use NativeGossip.GlobalGuardTest.Case, async: true
+
+  alias NativeGossip.Test.CrossedDials
+
+  test "a pair whose dials crossed gets each other's names", %{epmd: epmd} do
+    [a, b, c] = for name <- ~w(a b c), do: start(epmd, name, CrossedDials.flags())
+    CrossedDials.introduce(a, b, c)
+    Enum.each([a, b], &guard/1)
+
+    # Without a strategy that hears it, the third node stays cut off.
+    Await.until("it is repaired", fn -> repairs([a, b]) end, &(&1 > 0))
+    assert Beam.call_all([a, b], :global, :sync, []) == [:ok, :ok]
+    assert register(a, :singleton) == :yes
+    assert owner(b, :singleton) == a.name
+  end
+
+  test "a repair leaves one singleton, and costs locks but no connection", %{epmd: epmd} do
+    [a, b, c] = beams = for name <- ~w(a b c), do: start(epmd, name)
+    Enum.each([b, c], &connect(a, &1))
+    await_sync(beams)
+    before = connections(beams)
+
+    :yes = register(b, :singleton)
+    lock(a, :resource)
+    forget(a, b)
+    assert register(a, :singleton) == :yes
+
+    Enum.each(beams, &guard/1)
+    Await.until("it is repaired", fn -> repairs(beams) end, &(&1 > 0))
+    await_sync(beams)
+    await_owner(beams, :singleton)
+
+    Await.until(
+      "both find nothing more",
+      fn -> Enum.map([a, b], &state(&1).looks_left) end,
+      &(Enum.max(&1) < 13)
+    )
+
+    assert repairs(beams) == 1
+    assert connections(beams) == before
+
+    take_lock = &Beam.call(b, :global, :set_lock, [{:resource, :another}, &1, 0])
+    refute take_lock.([a.name, b.name, c.name])
+    assert take_lock.([b.name])
+  end
+
+  test "the node that forgot needn't have this library", %{epmd: epmd} do
+    [ours, plain] = beams = [guard(start(epmd, "a")), start(epmd, "b")]
+    :ok = Beam.call(plain, Application, :stop, [:native_gossip])
+    connect(ours, plain)
+    await_sync(beams)
+    :yes = register(ours, :singleton)
+
+    forget(plain, ours)
+    assert await_owner(beams, :singleton) == [ours.name]
+  end
+end
+
+defmodule NativeGossip.GlobalGuardTest.Stuck do
+  use NativeGossip.GlobalGuardTest.Case, async: true
+
+  test "a repair that doesn't work is a finding, until its remedy has", %{epmd: epmd} do
+    [a, b] = beams = for name <- ~w(a b), do: start(epmd, name)
+    connect(a, b)
+    await_sync(beams)
+    :yes = register(b, :singleton)
+
+    lock(a)
+    forget(a, b)
+    guard(a)
+    Await.until("it warns", fn -> Lan.warnings(a) end, &(:global_stuck in &1))
+    assert repairs([a]) == 1
+    assert Enum.any?(Lan.lines(a, :warning), &(&1 =~ ~r/^\[global_stuck\].*Node.disconnect/))
+    assert :global_stuck in Enum.map(Lan.doctor(a).findings, & &1.code)
+
+    Beam.call(a, Node, :disconnect, [b.name])
+    release(a)
+    connect(a, b)
+    assert await_owner(beams, :singleton) == [b.name]
+    refute :global_stuck in Lan.warnings(a)
+  end
+end
+
+defmodule NativeGossip.GlobalGuardTest.LeavesAlone do
+  use NativeGossip.GlobalGuardTest.Case, async: true
+
+  setup %{epmd: epmd} do
+    [a, b, _c] = beams = for name <- ~w(a b c), do: guard(start(epmd, name))
+    connect(a, b)
+    await_sync([a, b])
+    %{beams: beams}
+  end
+
+  defp join_slowly([a, _b, c] = beams, go_on) do
+    connect(c, a)
+
+    # By then, either end would have repaired a stall.
+    looks = fn -> state(c).pairs[a.name][:looks] end
+    Await.until("it has looked five times", looks, &(&1 != nil and &1 >= 5))
+
+    go_on.()
+    await_sync(beams)
+    assert repairs(beams) == 0
+  end
+
+  test "a lock that is held for long", %{beams: [a | _] = beams} do
+    lock(a)
+    join_slowly(beams, fn -> release(a) end)
+  end
+
+  test "a name conflict that takes long", %{beams: [a, _b, c] = beams} do
+    for beam <- [a, c], do: :yes = register(beam, :singleton, &slow_resolve/3)
+    join_slowly(beams, fn -> Enum.each([a, c], &release/1) end)
+  end
+
+  test "a global that stands still", %{beams: [_a, b, _c] = beams} do
+    :ok = Beam.call(b, :sys, :suspend, [:global_name_server])
+    join_slowly(beams, fn -> Beam.call(b, :sys, :resume, [:global_name_server]) end)
+  end
+end
+
+defmodule NativeGossip.GlobalGuardTest.Rests do
+  use NativeGossip.GlobalGuardTest.Case, async: true
+
+  test "nodes that exchange no names are left alone, and the guard comes to rest", %{epmd: epmd} do
+    [a | others] =
+      beams = [
+        start(epmd, "a"),
+        start(epmd, "b", ~w(-connect_all false)),
+        start(epmd, "c", ~w(-kernel global_groups [{group,['c@127.0.0.1']}])),
+        start(epmd, "d", ~w(-hidden))
+      ]
+
+    Enum.each(beams, &guard/1)
+    Enum.each(others, &connect(a, &1))
+    assert state(a).looks_left > 0
+
+    looks_left = fn -> Enum.map(beams, &state(&1).looks_left) end
+    Await.until("no guard looks any more", looks_left, &(&1 == [0, 0, 0, 0]), within: 90_000)
+    assert repairs(beams) == 0
+  end
+end
