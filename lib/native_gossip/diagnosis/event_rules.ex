@@ -15,6 +15,13 @@ defmodule NativeGossip.Diagnosis.EventRules do
   @spec level(Event.name(), fields :: map) :: :debug | :info | :warning
   def level(:packets_refused, %{cause: :doctor}), do: :info
   def level(:packets_refused, %{cause: cause, alone: false}) when cause in @foreign, do: :info
+
+  # Another label is no surprise among projects without a secret. With one, this node may have been cut off from its cluster.
+  def level(:packets_refused, %{cause: :cluster, alone: true, heartbeat_form: form})
+      when form != :plain do
+    :warning
+  end
+
   def level(:packets_refused, %{cause: cause}), do: Table.level(cause)
   def level(:clock_moved, %{off_ms: 0}), do: :info
   def level(:cluster_awaited, %{names_missing: true}), do: :warning

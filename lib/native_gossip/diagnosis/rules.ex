@@ -58,7 +58,8 @@ defmodule NativeGossip.Diagnosis.Rules do
     for {cause, last} <- status.last_refused,
         Thresholds.recent?(last.ms, status.interval_ms),
         not from_twin?(cause, status.last_refused) do
-      {:packets_refused, Map.merge(last, %{cause: cause, alone: facts.alone?})}
+      fields = %{cause: cause, alone: facts.alone?, heartbeat_form: status.heartbeat_form}
+      {:packets_refused, Map.merge(last, fields)}
     end
   end
 

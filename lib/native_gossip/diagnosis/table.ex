@@ -64,7 +64,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:name, :warning, "heartbeats from {source} contain an invalid node name",
      "Check the sender. A stock node without a name sends nonode@nohost"},
     {:cluster, :info, "heartbeats from {source} have another cluster label",
-     "If the sender belongs to this cluster, give it the same cluster option"},
+     "If the sender belongs to this cluster, give both nodes the same cluster option, or none"},
     {:filtered, :info,
      "heartbeats from {source} have a node name that the option allow doesn't match",
      "If the sender belongs to this cluster, add a pattern for it"},

@@ -69,7 +69,7 @@ defmodule NativeGossip.Topology.Event do
   @optional [
     fault_raised: [:expected | @of_faults],
     fault_cleared: @of_faults,
-    packets_refused: [:alone],
+    packets_refused: [:alone, :heartbeat_form],
     peer_connected: [:address],
     peer_disconnected: [:heartbeats_arrive],
     seed_unresolved: [:expected],

@@ -58,8 +58,8 @@ defmodule NativeGossip.Topology.Reporter do
   # `NodeWatch` returns this event with the field `expected`, unless the node has a name by now.
   defp expand({:node_unnamed, _fields}, entry), do: NodeWatch.warnings(entry)
 
-  defp expand({:group_joined, fields}, entry) do
-    [{:group_joined, Map.put(fields, :heartbeat_form, entry.heartbeat_form)}]
+  defp expand({name, fields}, entry) when name in [:group_joined, :packets_refused] do
+    [{name, Map.put(fields, :heartbeat_form, entry.heartbeat_form)}]
   end
 
   defp expand({:peer_connected, fields}, entry) do
