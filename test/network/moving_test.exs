@@ -1,0 +1,74 @@
+defmodule NativeGossip.Network.MovingTest do
+  @moduledoc "The steps of `docs/upgrading.md`, on three hosts without DNS. There is never a second singleton."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
+  alias NativeGossip.Test.Singleton
+
+  @secret "the secret of this test"
+  @child {NativeGossip, cluster: "app", secret: @secret}
+  @old [strategy: NativeGossip.Strategy, config: [secret: @secret, authentication: :required]]
+
+  # It stands in for dns_cluster and libcluster's Kubernetes strategies, which dial the addresses of a service.
+  @dial_all [Enum, :each, [Enum.map(1..3, &:"app@10.77.0.#{&1}"), &Node.connect/1]]
+  @by_dns %{id: :dns, start: {Task, :start_link, @dial_all}, restart: :temporary}
+
+  setup %{network: network} do
+    %{hosts: Enum.map(1..3, &Lan.host(network, &1))}
+  end
+
+  test "from a topology to the child", %{hosts: hosts} do
+    hosts
+    |> start_all([{Cluster.Supervisor, [[lan: @old]]}])
+    |> restart_all(hosts, [{Cluster.Supervisor, [[old: @old]]}, @child])
+    |> restart_all(hosts, [@child])
+  end
+
+  test "from DNS to the child", %{hosts: hosts} do
+    hosts
+    |> start_all([@by_dns])
+    |> restart_all(hosts, [@by_dns, @child])
+    |> restart_all(hosts, [@child])
+  end
+
+  test "from names by address to default names", %{hosts: [one, two, three] = hosts} do
+    [last | others] = start_all(hosts, [@child])
+    Enum.each(others, &Beam.stop/1)
+
+    [bridge, ^last] = add([last], two, ~w(-name app@room2), [@child])
+    Beam.stop(last)
+
+    [first, ^bridge] = add([bridge], one, ~w(-sname app@room1), [@child])
+    Beam.stop(bridge)
+
+    [first]
+    |> add(two, ~w(-sname app@room2), [@child])
+    |> add(three, ~w(-sname app@room3), [@child])
+  end
+
+  defp start_all(hosts, children) do
+    hosts |> Enum.reduce([], &add(&2, &1, by_address(&1), children)) |> Enum.reverse()
+  end
+
+  defp restart_all(beams, hosts, children) do
+    Enum.reduce(hosts, beams, fn host, [oldest | others] ->
+      Beam.stop(oldest)
+      [new | ^others] = add(others, host, by_address(host), children)
+      others ++ [new]
+    end)
+  end
+
+  defp by_address(host), do: ["-name", "app@#{host.address}"]
+
+  defp add(beams, host, name, children) do
+    await = {NativeGossip.Await, nodes: min(length(beams), 1), timeout: 60_000, on_timeout: :fail}
+    beam = Lan.beam(host, name: nil, args: name ++ Lan.resolve_flag())
+    :ok = Beam.call(beam, Inside, :start_application, [children ++ [await, Singleton]])
+
+    all = [beam | beams]
+    Mesh.await(all)
+    roles = fn -> Enum.reject(Beam.call_all(all, Singleton, :role, []), &(&1 == :following)) end
+    assert Await.until("one leads", roles, &(&1 != [])) == [:leading]
+    all
+  end
+end
