@@ -4,9 +4,9 @@ defmodule NativeGossip.Probe.TlsTest do
   """
   use ExUnit.Case, async: true
 
-  alias NativeGossip.Dev.{Beam, Epmd}
+  alias NativeGossip.Dev.{Beam, Epmd, Tls}
   alias NativeGossip.Probe
-  alias NativeGossip.Test.{Connecting, Tls}
+  alias NativeGossip.Test.Connecting
 
   @moduletag :tmp_dir
 

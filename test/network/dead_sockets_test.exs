@@ -3,9 +3,9 @@ for carrier <- [:tcp, :tls] do
     @moduledoc "Nothing waits for a socket that holds data for a host that is gone. Erlang's ticks never time out here."
     use NativeGossip.Test.LanCase
 
-    alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Network, Patience}
+    alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Network, Patience, Tls}
     alias NativeGossip.Dev.Network.Interface
-    alias NativeGossip.Test.{Load, Tls}
+    alias NativeGossip.Test.Load
 
     @moduletag :tmp_dir
 

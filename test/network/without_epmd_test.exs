@@ -4,7 +4,7 @@ defmodule NativeGossip.Network.WithoutEpmdTest do
 
   alias NativeGossip.Dev.{Beam, Lan, Mesh}
   alias NativeGossip.Dev.Network.Filter
-  alias NativeGossip.Test.Tls
+  alias NativeGossip.Dev.Tls
 
   defp host(network, number, options \\ []) do
     host = Lan.host(network, number, options)

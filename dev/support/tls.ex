@@ -1,4 +1,4 @@
-defmodule NativeGossip.Test.Tls do
+defmodule NativeGossip.Dev.Tls do
   @moduledoc "What a node is started with that speaks TLS to others, with certificates that nobody verifies."
 
   @doc "The arguments of `erl`; its files are written into this folder."
