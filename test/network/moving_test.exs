@@ -10,8 +10,9 @@ defmodule NativeGossip.Network.MovingTest do
   @old [strategy: NativeGossip.Strategy, config: [secret: @secret, authentication: :required]]
 
   # It stands in for dns_cluster and libcluster's Kubernetes strategies, which dial the addresses of a service.
-  @dial_all [Enum, :each, [Enum.map(1..3, &:"app@10.77.0.#{&1}"), &Node.connect/1]]
-  @by_dns %{id: :dns, start: {Task, :start_link, @dial_all}, restart: :temporary}
+  @hosts Enum.map(1..3, &:"app@10.77.0.#{&1}")
+  @by_dns {Cluster.Supervisor,
+           [[dns: [strategy: Cluster.Strategy.Epmd, config: [hosts: @hosts]]]]}
 
   setup %{network: network} do
     %{hosts: Enum.map(1..3, &Lan.host(network, &1))}

@@ -2,7 +2,7 @@ defmodule Cluster.Strategy do
   @moduledoc """
   A stand-in for libcluster's behaviour of strategies, so that this project can be built and tested
   where Hex cannot be reached. Written for that from the description of libcluster's interface:
-  it has what a strategy calls, no strategies of its own, and is not for use elsewhere.
+  it has what a strategy calls, and is not for use elsewhere.
   """
 
   alias Cluster.Logger
