@@ -163,6 +163,23 @@ end
 defmodule NativeGossip.GlobalGuardTest.Rests do
   use NativeGossip.GlobalGuardTest.Case, async: true
 
+  test "two nodes with a guard send each other nothing once they are done", %{epmd: epmd} do
+    no_ticks = ~w(-kernel net_ticktime 3600)
+    [a, b] = beams = for name <- ~w(a b), do: guard(start(epmd, name, no_ticks))
+    connect(a, b)
+    await_sync(beams)
+
+    packets = fn -> Beam.call(a, NativeGossip.Otp, :connection, [b.name]).received end
+
+    await_looks =
+      &Await.until("it has looked", fn -> state(a).looks_left end, fn n -> n <= &1 end)
+
+    await_looks.(13)
+    before = packets.()
+    await_looks.(11)
+    assert packets.() == before
+  end
+
   test "nodes that exchange no names are left alone, and the guard comes to rest", %{epmd: epmd} do
     [a | others] =
       beams = [

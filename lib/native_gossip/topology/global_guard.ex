@@ -13,7 +13,7 @@ defmodule NativeGossip.Topology.GlobalGuard do
   # After a connection has begun or ended, the guard looks until it has found nothing to watch this many times in a row.
   @quiet_looks 15
 
-  # A peer without this guard can be the end that forgot, so each look asks some peers. Asking all would cost N² calls.
+  # Each look asks this many of the peers that may have forgotten us. Asking all could cost N² calls.
   @sample 8
 
   # Each repair drops the pair's locks and is logged. If this many don't help, more won't.
@@ -24,7 +24,9 @@ defmodule NativeGossip.Topology.GlobalGuard do
 
   # `pairs` has the peers whose exchange wasn't done at the last look. `same` counts the looks in a row that saw its `progress`.
   @new_pair %{looks: 0, repairs: 0, progress: nil, same: 0}
-  defstruct looks_left: 0, pairs: %{}
+
+  # `guarded` has the peers that watch their own end. Once we are done with them, they get no questions.
+  defstruct looks_left: 0, pairs: %{}, guarded: MapSet.new()
 
   @spec start_link(term) :: GenServer.on_start()
   def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
@@ -46,13 +48,29 @@ defmodule NativeGossip.Topology.GlobalGuard do
   end
 
   @impl true
-  def handle_info({change, node}, state) when change in [:nodeup, :nodedown] do
+  def handle_info({:nodeup, node}, state) do
+    # Other versions read this message, so keep its format.
+    greeting = {:guarding, node()}
+
+    _ =
+      if Directory.all() != [],
+        do: Process.send({__MODULE__, node}, greeting, [:noconnect, :nosuspend])
+
+    {:noreply, wake(state)}
+  end
+
+  def handle_info({:guarding, node}, state) do
+    {:noreply, %{state | guarded: MapSet.put(state.guarded, node)}}
+  end
+
+  def handle_info({:nodedown, node}, state) do
     :ets.delete(__MODULE__, node)
-    {:noreply, wake(%{state | pairs: Map.delete(state.pairs, node)})}
+    guarded = MapSet.delete(state.guarded, node)
+    {:noreply, wake(%{state | pairs: Map.delete(state.pairs, node), guarded: guarded})}
   end
 
   def handle_info(:look, state) do
-    pairs = look(state.pairs, Directory.all())
+    pairs = look(state, Directory.all())
     looks_left = if pairs == %{}, do: state.looks_left - 1, else: @quiet_looks
     if looks_left > 0, do: schedule_look()
     {:noreply, %{state | pairs: pairs, looks_left: looks_left}}
@@ -70,22 +88,26 @@ defmodule NativeGossip.Topology.GlobalGuard do
     :ok
   end
 
-  defp look(_pairs, [] = _topologies), do: publish(%{}, nil)
+  defp look(_state, [] = _topologies), do: publish(%{}, nil)
 
   # The events are about the whole VM, so only the first topology emits them.
-  defp look(pairs, [%{topology: topology} | _]) do
-    peers = Map.keys(pairs) ++ NameExchange.forgotten() ++ Enum.take_random(Node.list(), @sample)
-
+  defp look(state, [%{topology: topology} | _]) do
     pairs =
-      for peer <- Enum.uniq(peers),
-          peer in Node.list(),
+      for peer <- suspects(state),
           progress <- [NameExchange.progress(peer)],
           progress != :done,
           into: %{} do
-        {peer, note(Map.get(pairs, peer, @new_pair), progress)}
+        {peer, note(Map.get(state.pairs, peer, @new_pair), progress)}
       end
 
     pairs |> repair_one(topology) |> publish(topology)
+  end
+
+  defp suspects(state) do
+    %{working: working, forgotten: forgotten} = NameExchange.pending()
+    unsure = Enum.filter(Node.list(), &(&1 in working or &1 not in state.guarded))
+    watched = Enum.filter(unsure, &is_map_key(state.pairs, &1))
+    Enum.uniq(forgotten ++ watched ++ Enum.take_random(unsure, @sample))
   end
 
   defp note(pair, progress) do

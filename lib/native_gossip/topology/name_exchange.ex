@@ -47,12 +47,16 @@ defmodule NativeGossip.Topology.NameExchange do
   defp unfinished(nil), do: []
   defp unfinished(here), do: Node.list() -- here.done
 
-  @doc "The connected nodes that this node's `global` is neither done with nor working on. This sends nothing."
-  @spec forgotten() :: [node]
-  def forgotten do
+  @doc "The connected nodes that this node's `global` isn't done with. This sends nothing."
+  @spec pending() :: %{working: [node], forgotten: [node]}
+  def pending do
     case view(node()) do
-      %{working: working} = here -> unfinished(here) -- working
-      _off_or_busy -> []
+      %{} = here ->
+        {working, forgotten} = Enum.split_with(unfinished(here), &(&1 in here.working))
+        %{working: working, forgotten: forgotten}
+
+      _off_or_busy ->
+        %{working: [], forgotten: []}
     end
   end
 
