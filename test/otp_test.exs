@@ -1,13 +1,13 @@
 defmodule NativeGossip.OtpTest do
   @moduledoc """
   Each function of `NativeGossip.Otp` falls back silently if a release of Erlang/OTP changes what it relies on. These tests
-  fail instead. `ignores_exit?/1` and `abort/1` need a dead TLS connection, so `test/network/dead_sockets_test.exs` covers them.
+  fail instead. `ignores_exit?/1` needs a dead TLS connection, so `test/network/dead_sockets_test.exs` covers it.
   """
   use ExUnit.Case, async: true
 
   import Bitwise
 
-  alias NativeGossip.Dev.{Await, Beam, Epmd}
+  alias NativeGossip.Dev.{Await, Beam, Epmd, Tls}
   alias NativeGossip.Otp
   alias NativeGossip.Test.{CrossedDials, Global}
   alias NativeGossip.Topology.{Deadline, NameExchange}
@@ -54,12 +54,50 @@ defmodule NativeGossip.OtpTest do
     assert otp(a, :connection, [b.name]).received > before.received
   end
 
-  test "the listening socket is among net_kernel's ports, and has a descriptor", context do
+  test "the listening socket is among net_kernel's ports", context do
     a = start(context, "a")
     ports = otp(a, :net_kernel_ports)
 
     assert {:ok, listening_port(a)} in Enum.map(ports, &Beam.call(a, :inet, :port, [&1]))
-    assert otp(a, :socket, [hd(ports)]) != nil
+  end
+
+  for carrier <- [:tcp, :tls] do
+    @tag :tmp_dir
+    test "a connection's socket is found among others to the same port, with #{carrier}",
+         context do
+      args = if unquote(carrier == :tls), do: Tls.arguments(context.tmp_dir), else: []
+      [a, b] = Enum.map(~w(a b), &start(context, &1, args: args))
+      assert connect(a, b)
+
+      ends =
+        run(a, """
+        {:ok, _other} = :gen_tcp.connect({127, 0, 0, 1}, #{listening_port(b)}, [])
+        [{_node, sender}] = :erlang.system_info(:dist_ctrl)
+        NativeGossip.Otp.socket(sender).ends
+        """)
+
+      assert ends == {otp(b, :connection, [a.name]).peer, {@loopback, listening_port(b)}}
+    end
+  end
+
+  test "a socket is only aborted while its descriptor is still its own" do
+    {:ok, listener} = :gen_tcp.listen(0, ip: @loopback, active: false)
+    {:ok, port} = :inet.port(listener)
+
+    [{ours, our_end}, {other, other_end}] =
+      for _ <- 1..2 do
+        {:ok, client} = :gen_tcp.connect(@loopback, port, active: false)
+        {:ok, server} = :gen_tcp.accept(listener)
+        {client, server}
+      end
+
+    # As if the VM had closed our descriptor, and given its number to the other socket.
+    Otp.abort(%{Otp.socket(ours) | descriptor: Otp.socket(other).descriptor})
+    :ok = :gen_tcp.send(other, "!")
+    assert :gen_tcp.recv(other_end, 1) == {:ok, ~c"!"}
+
+    Otp.abort(Otp.socket(ours))
+    assert :gen_tcp.recv(our_end, 1) == {:error, :closed}
   end
 
   test "the epmd module of the VM flag is found", context do
@@ -191,7 +229,10 @@ defmodule NativeGossip.OtpTest do
     [a, b, c] = Enum.map(~w(a b c), &start(context, &1, args: CrossedDials.flags()))
     CrossedDials.introduce(a, b, c)
 
-    forgotten = fn -> Enum.flat_map([a, b], &Beam.call(&1, NameExchange, :forgotten, [])) end
+    forgotten = fn ->
+      Enum.flat_map([a, b], &Beam.call(&1, NameExchange, :pending, []).forgotten)
+    end
+
     Await.until("one has forgotten the other", forgotten, &(&1 != []))
 
     sync = [3_000, &:global.sync/0]

@@ -74,6 +74,18 @@ defmodule NativeGossip.Dev.Inside do
   @spec stop_cluster :: :ok
   def stop_cluster, do: Supervisor.stop(__MODULE__)
 
+  @doc "Stops the node as SIGTERM does: first the supervisors of `start_application/1` that have a topology, then the VM."
+  @spec stop_node :: :ok
+  def stop_node do
+    for {_topology, strategy} <- NativeGossip.topologies() do
+      {:parent, cluster_supervisor} = Process.info(strategy, :parent)
+      {:parent, application_supervisor} = Process.info(cluster_supervisor, :parent)
+      Supervisor.stop(application_supervisor)
+    end
+
+    :init.stop()
+  end
+
   @doc "The strategy's process, or nil between its end and its restart."
   @spec strategy(atom) :: pid | nil
   def strategy(topology) do

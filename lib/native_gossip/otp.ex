@@ -9,8 +9,8 @@ defmodule NativeGossip.Otp do
   @typedoc "`owner` is the process that runs it, and `received` counts its packets. Some carriers have no `peer`."
   @type connection :: %{owner: pid, received: non_neg_integer, peer: endpoint | nil}
 
-  @typedoc "A TCP port with its file descriptor."
-  @opaque socket :: {port, integer}
+  @typedoc "A connection's TCP port, its file descriptor, and its local and remote endpoint."
+  @type socket :: %{port: port, descriptor: integer, ends: {endpoint, endpoint}}
 
   @typedoc """
   What one node's `global` is doing.
@@ -107,10 +107,7 @@ defmodule NativeGossip.Otp do
   @doc "The ports that net_kernel is linked to. The socket on which this node listens is among them."
   @spec net_kernel_ports() :: [port]
   def net_kernel_ports do
-    or_else([], fn ->
-      {:links, links} = Process.info(Process.whereis(:net_kernel), :links)
-      Enum.filter(links, &is_port/1)
-    end)
+    or_else([], fn -> Enum.filter(links(Process.whereis(:net_kernel)), &is_port/1) end)
   end
 
   @doc """
@@ -207,28 +204,88 @@ defmodule NativeGossip.Otp do
     end)
   end
 
-  @doc "Pairs a port with its file descriptor, for `abort/1`. Call it early: a closing port no longer gives its descriptor."
-  @spec socket(port) :: socket | nil
-  def socket(port) do
+  @doc "The TCP port of a connection, given its sender. Returns nil for an unknown carrier."
+  @spec port(sender :: port | pid) :: port | nil
+  def port(sender) when is_port(sender), do: if(tcp?(sender), do: sender)
+
+  # With TLS, a supervisor has two children for the connection: the sender, and the process that owns the port.
+  def port(sender) do
     or_else(nil, fn ->
-      {:ok, descriptor} = :inet.getfd(port)
-      {port, descriptor}
+      {:parent, supervisor} = Process.info(sender, :parent)
+      {:supervisor, :tls_dyn_connection_sup, _} = :proc_lib.translate_initial_call(supervisor)
+
+      children =
+        for pid <- links(supervisor), Process.info(pid, :parent) == {:parent, supervisor}, do: pid
+
+      [port] = children |> Enum.flat_map(&links/1) |> Enum.filter(&tcp?/1)
+      port
     end)
   end
 
-  @doc """
-  Makes a socket drop its unsent data. A closing port ignores all calls and signals, so this uses a duplicate of its file
-  descriptor. It does nothing once the port has left `Port.list/0`, because the number may then belong to another socket.
-  """
-  @spec abort(socket) :: :ok
-  def abort({port, descriptor}) do
-    or_else(:ok, fn ->
-      true = port in Port.list()
-      {:ok, copy} = :socket.open(descriptor, %{dup: true})
-      _ = :socket.setopt(copy, {:socket, :linger}, %{onoff: true, linger: 0})
-      _ = :socket.shutdown(copy, :read_write)
-      :ok = :socket.close(copy)
+  @spec tcp?(term) :: boolean
+  def tcp?(port), do: is_port(port) and Port.info(port, :name) == {:name, ~c"tcp_inet"}
+
+  defp links(pid) do
+    {:links, links} = Process.info(pid, :links)
+    links
+  end
+
+  @doc "The socket of a connection, given its sender. Call it early: a closing port ignores all calls and signals."
+  @spec socket(sender :: port | pid) :: socket | nil
+  def socket(sender) do
+    or_else(nil, fn ->
+      port = port(sender)
+      {:ok, descriptor} = :inet.getfd(port)
+      {:ok, local} = :inet.sockname(port)
+      {:ok, remote} = :inet.peername(port)
+      %{port: port, descriptor: descriptor, ends: {local, remote}}
     end)
+  end
+
+  @doc "Whether the VM still has a socket. A closing port stays in `Port.list/0` until it has sent its data."
+  @spec open?(socket | nil) :: boolean
+  def open?(nil), do: false
+  def open?(socket), do: socket.port in Port.list()
+
+  @doc "Reads an option of a socket, also while it is closing."
+  @spec raw_option(socket | nil, {level :: integer, option :: integer}, size :: pos_integer) ::
+          {:ok, binary} | {:error, term}
+  def raw_option(socket, option, size) do
+    with_duplicate(socket, &:socket.getopt_native(&1, option, size))
+  end
+
+  @doc "Makes a socket drop its unsent data, also while it is closing."
+  @spec abort(socket | nil) :: :ok
+  def abort(socket) do
+    _aborted_or_gone =
+      with_duplicate(socket, fn duplicate ->
+        _ = :socket.setopt(duplicate, {:socket, :linger}, %{onoff: true, linger: 0})
+        :socket.shutdown(duplicate, :read_write)
+      end)
+
+    :ok
+  end
+
+  # The VM may close the descriptor at any moment, even while its port is still listed, and give its number to another
+  # socket. A duplicate can't change, so its ends show whether it is ours.
+  defp with_duplicate(socket, function) do
+    or_else({:error, :closed}, fn ->
+      true = open?(socket)
+      {:ok, duplicate} = :socket.open(socket.descriptor, %{dup: true})
+
+      try do
+        true = ends(duplicate) == socket.ends
+        function.(duplicate)
+      after
+        :socket.close(duplicate)
+      end
+    end)
+  end
+
+  defp ends(duplicate) do
+    {:ok, local} = :socket.sockname(duplicate)
+    {:ok, remote} = :socket.peername(duplicate)
+    {{local.addr, local.port}, {remote.addr, remote.port}}
   end
 
   ## global

@@ -46,6 +46,18 @@ for carrier <- [:tcp, :tls] do
       Enum.each([other, moved], &Load.await_stop/1)
     end
 
+    test "the application's disconnect of a dead host returns, and the node can stop", context do
+      %{hosts: [_, _, host], beams: [one, _healthy, dead] = beams} = context
+      join(beams, [])
+      Load.stream(one, dead)
+      Network.split(context.network, [host])
+      Load.await_stuck(one)
+
+      assert Beam.call(one, Node, :disconnect, [dead.name])
+      Load.await_dropped(host, one)
+      Load.await_stop(one)
+    end
+
     test "down_after cuts only the dead host, and the node can stop", context do
       %{hosts: [_, _, host], beams: [one, healthy, dead] = beams} = context
       join(beams, down_after: Patience.ms(6_000))

@@ -1,7 +1,8 @@
 defmodule NativeGossip.Test.Load do
   @moduledoc "Traffic on a node's connections. An idle connection hides most faults."
 
-  alias NativeGossip.Dev.{Await, Beam, OsProcess}
+  alias NativeGossip.Dev.{Await, Beam, Inside, Namespace, OsProcess}
+  alias NativeGossip.Dev.Network.Host
 
   @doc "Makes the node send up to 2 MB a second to another one, whenever they are connected."
   @spec stream(Beam.t(), Beam.t()) :: pid
@@ -31,21 +32,19 @@ defmodule NativeGossip.Test.Load do
     end)
   end
 
+  @doc "Waits until the node's OS has no more data for a host."
+  @spec await_dropped(Host.t(), Beam.t()) :: String.t()
+  def await_dropped(host, beam) do
+    enter = ["nsenter", "--net=/proc/#{beam.os_pid}/ns/net", "--"]
+    sockets = fn -> Namespace.read(enter, ~w(ss -Htn state established dst #{host.address})) end
+    Await.until("its data is dropped", sockets, &(&1 == ""))
+  end
+
   @doc "Stops the node as SIGTERM does: first its application, then the VM, which waits for all sockets to send their data."
   @spec await_stop(Beam.t()) :: false
   def await_stop(beam) do
     Process.unlink(beam.peer)
-    :ok = Beam.call(beam, __MODULE__, :stop, [])
+    :ok = Beam.call(beam, Inside, :stop_node, [])
     Await.until("it has stopped", fn -> OsProcess.alive?(beam.os_pid) end, &not/1)
-  end
-
-  @doc false
-  @spec stop() :: :ok
-  def stop do
-    [lan: strategy] = NativeGossip.topologies()
-    {:parent, cluster_supervisor} = Process.info(strategy, :parent)
-    {:parent, application_supervisor} = Process.info(cluster_supervisor, :parent)
-    Supervisor.stop(application_supervisor)
-    :init.stop()
   end
 end

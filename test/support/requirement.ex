@@ -25,6 +25,12 @@ defmodule NativeGossip.Test.Requirement do
     unmet("forgetting a membership needs a bridge that tells its groups", ~w(ip bridge), command)
   end
 
+  @doc "A kernel that can cap the pause between TCP's retransmissions."
+  @spec retry_cap :: String.t() | nil
+  def retry_cap do
+    unless File.exists?("/proc/sys/net/ipv4/tcp_rto_max_ms"), do: "the cap needs Linux 6.15"
+  end
+
   @doc "A library that sets the clock of one program."
   @spec faketime :: String.t() | nil
   def faketime do

@@ -3,7 +3,7 @@ defmodule NativeGossip.Topology.LivenessTest do
 
   alias NativeGossip.Topology.Liveness
 
-  @idle %Liveness{owner: :one, socket: nil, received: 7, sent: 100, queued: 0, heard_ms: nil}
+  @idle %Liveness{owner: :one, received: 7, sent: 100, queued: 0, heard_ms: nil}
 
   defp silence(before, changes), do: Liveness.silence(before, struct!(before, changes), 3_000)
 

@@ -2,7 +2,7 @@ defmodule NativeGossip.Topology.Cut do
   @moduledoc false
   # A *cut* ends a dead connection that Erlang still lists. It calls the topology's `disconnect`, which may refuse.
 
-  alias NativeGossip.Topology.{Distribution, Entry, LogFilter, TlsGuard}
+  alias NativeGossip.Topology.{Distribution, Entry, LogFilter, Sockets}
 
   @type reason :: :down_after | :new_address
 
@@ -26,7 +26,10 @@ defmodule NativeGossip.Topology.Cut do
     Process.sleep(delay_ms)
 
     # The peer may have connected again meanwhile. That connection has another sender, and must stay.
-    if Distribution.senders()[node] == sender, do: disconnect(entry, node)
+    if Distribution.senders()[node] == sender do
+      Sockets.expect_cut(entry, sender)
+      disconnect(entry, node)
+    end
   after
     Process.send_after(entry.strategy, {:cut_expired, node}, @reason_ms)
   end
@@ -34,7 +37,6 @@ defmodule NativeGossip.Topology.Cut do
   defp disconnect(%Entry{} = entry, node) do
     %{topology: topology, disconnect: disconnect, list_nodes: list_nodes} = entry.cluster
     LogFilter.enable()
-    TlsGuard.hurry(entry)
     Cluster.Strategy.disconnect_nodes(topology, disconnect, list_nodes, [node])
   end
 end

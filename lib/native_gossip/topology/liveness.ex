@@ -2,7 +2,7 @@ defmodule NativeGossip.Topology.Liveness do
   @moduledoc false
   # Judges a connection for the option `down_after`, from two samples of it. `Watchdog` takes them.
 
-  @enforce_keys [:owner, :socket, :received, :sent, :queued, :heard_ms]
+  @enforce_keys [:owner, :received, :sent, :queued, :heard_ms]
   defstruct @enforce_keys
 
   @typedoc """
@@ -13,7 +13,6 @@ defmodule NativeGossip.Topology.Liveness do
   """
   @type t :: %__MODULE__{
           owner: pid,
-          socket: port | nil,
           received: non_neg_integer,
           sent: integer,
           queued: non_neg_integer,

@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.Supervisor do
   # Erlang's behaviour, because Elixir's `Supervisor` only has `auto_shutdown` since 1.15.
   @behaviour :supervisor
 
-  alias NativeGossip.Topology.{Entry, Loop, Reporter, Seeds, Sweeper, TlsGuard, Watchdog}
+  alias NativeGossip.Topology.{Entry, Loop, Reporter, Seeds, Sockets, Watchdog}
 
   @doc "`more` lists helpers from higher layers, which this one can't name. Each child gets the entry as its argument."
   @spec start_link(Entry.t(), more :: [module]) :: Supervisor.on_start()
@@ -22,7 +22,6 @@ defmodule NativeGossip.Topology.Supervisor do
 
   defp helpers(entry) do
     seeds = if entry.options.seeds == [], do: [], else: [Seeds]
-    guard = if TlsGuard.needed?(), do: [TlsGuard], else: []
-    [Watchdog, Sweeper] ++ guard ++ seeds
+    [Watchdog, Sockets | seeds]
   end
 end

@@ -1,0 +1,57 @@
+defmodule NativeGossip.Topology.TcpInfo do
+  @moduledoc false
+  # What Linux says about a TCP socket (`TCP_INFO`), and whether its data still moves.
+
+  @enforce_keys [:retransmits, :probes, :sent_ms, :answered_ms, :timeout_ms]
+  defstruct @enforce_keys
+
+  @typedoc """
+    * `retransmits`, `probes`: how often in a row it has sent data again, or asked for room, without an answer
+    * `sent_ms`, `answered_ms`: the time since it last sent data, and since the other host last acknowledged anything
+    * `timeout_ms`: how long an answer may take, judging by the round trips so far
+  """
+  @type t :: %__MODULE__{
+          retransmits: byte,
+          probes: byte,
+          sent_ms: non_neg_integer,
+          answered_ms: non_neg_integer,
+          timeout_ms: non_neg_integer
+        }
+
+  # On a LAN, TCP has tried this often after 1.4 s.
+  @tries_of_a_dead_host 3
+
+  # In ms. Long enough for a long garbage collection, the migration of a VM, or a switch that fails over.
+  @patience 10_000
+
+  @doc "The level, number and size of the socket option, or nil on other systems."
+  @spec option() :: {6, 11, 76} | nil
+  def option, do: if(:os.type() == {:unix, :linux}, do: {6, 11, 76})
+
+  @spec parse(binary) :: t
+  def parse(<<_state, _congestion, retransmits, probes, _::binary-4, numbers::binary>>) do
+    [sent_ms, _, _, answered_ms, _, _, round_trip_us, variation_us] =
+      Enum.drop(for(<<number::32-native <- numbers>>, do: number), 9)
+
+    %__MODULE__{
+      retransmits: retransmits,
+      probes: probes,
+      sent_ms: sent_ms,
+      answered_ms: answered_ms,
+      timeout_ms: div(round_trip_us + 4 * variation_us, 1_000)
+    }
+  end
+
+  @doc "Whether the other host has stopped answering. The host of a frozen node still does."
+  @spec unanswered?(t) :: boolean
+  def unanswered?(info), do: info.retransmits + info.probes >= @tries_of_a_dead_host
+
+  @doc "Whether a socket that has data to send has made no progress for a long time."
+  @spec stalled?(t) :: boolean
+  def stalled?(info) do
+    info.sent_ms >= @patience or (unanswered?(info) and info.answered_ms >= @patience)
+  end
+
+  @spec patience() :: 10_000
+  def patience, do: @patience
+end

@@ -1,0 +1,130 @@
+defmodule NativeGossip.Network.RetryCapTest do
+  @moduledoc "During an outage, TCP tries again every second. Erlang's ticks never time out here."
+  use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.retry_cap()
+
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Namespace, Network}
+  alias NativeGossip.Dev.Network.Interface
+  alias NativeGossip.Test.Load
+  alias NativeGossip.Topology.{Distribution, RetryCap, TcpInfo}
+
+  @untouched {0, 120_000}
+
+  # Linux gives up on a socket with nothing but the cap after 15 tries.
+  @too_many 17
+
+  setup %{network: network} do
+    %{hosts: Enum.map(1..2, &Lan.host(network, &1))}
+  end
+
+  defp connect(hosts) do
+    [one, other] = beams = Enum.map(hosts, &Lan.beam(&1, args: ~w(-kernel net_ticktime 3600)))
+    Enum.each(beams, &Lan.join(&1, []))
+    Mesh.await(beams)
+    Lan.count_losses(one)
+    Load.stream(one, other)
+    beams
+  end
+
+  defp on_socket(beam, code) do
+    socket = "[socket] = Map.values(#{inspect(Distribution)}.sockets(Node.list()))\n"
+    elem(Beam.call(beam, Code, :eval_string, [socket <> code]), 0)
+  end
+
+  defp raw(beam, option, size) do
+    {:ok, [{:raw, _, _, value}]} =
+      on_socket(beam, ":inet.getopts(socket, [{:raw, 6, #{option}, #{size}}])")
+
+    value
+  end
+
+  defp settings(beam) do
+    [<<timeout::32-native>>, <<cap::32-native>>] = Enum.map([18, 44], &raw(beam, &1, 4))
+    {timeout, cap}
+  end
+
+  defp await_info(beam, what, accept?) do
+    Await.until(what, fn -> TcpInfo.parse(raw(beam, 11, 76)) end, accept?)
+  end
+
+  test "a socket only has the cap during an outage, and survives it", context do
+    [one, _other] = beams = connect(context.hosts)
+    assert settings(one) == @untouched
+
+    # Without the cap, this many tries would take a quarter of an hour.
+    Network.split(context.network, tl(context.hosts))
+    await_info(one, "it has tried often", &(&1.retransmits >= @too_many))
+
+    Network.heal(context.network, tl(context.hosts))
+    Mesh.await_answers(beams)
+    assert Lan.losses(one) == []
+    Await.until("the cap is lifted", fn -> settings(one) end, &(&1 == @untouched))
+  end
+
+  test "a socket without a route survives too", %{hosts: [host, _] = hosts} do
+    [one, _other] = beams = connect(hosts)
+    Namespace.ip(host.enter, ["address flush dev eth0"])
+    await_info(one, "that has lasted", &(&1.answered_ms >= 1_000 * @too_many + 3_000))
+
+    Interface.add_address(host)
+    Mesh.await_answers(beams)
+    assert Lan.losses(one) == []
+  end
+
+  test "a topology that stops lifts its cap", context do
+    [one, _other] = connect(context.hosts)
+    Network.split(context.network, tl(context.hosts))
+    Await.until("it is capped", fn -> settings(one) end, &match?({_timeout, 1_000}, &1))
+
+    Beam.call(one, Inside, :stop_cluster, [])
+    assert settings(one) == @untouched
+    Beam.kill(one)
+  end
+
+  test "the user's own settings stay", context do
+    [one, _other] = connect(context.hosts)
+    Beam.call(one, Inside, :stop_cluster, [])
+    Network.split(context.network, tl(context.hosts))
+    await_info(one, "it retransmits", &(&1.retransmits > 0))
+
+    adjusted = fn {timeout, cap}, keepalive? ->
+      options = [
+        {:raw, 6, 18, <<timeout::32-native>>},
+        {:raw, 6, 44, <<cap::32-native>>},
+        keepalive: keepalive?
+      ]
+
+      :ok = on_socket(one, ":inet.setopts(socket, #{inspect(options)})")
+      :ok = on_socket(one, "#{inspect(RetryCap)}.adjust(socket, #{inspect(RetryCap)}.settings())")
+      settings(one)
+    end
+
+    for own <- [{600_000, 120_000}, {0, 30_000}, {600_000, 1_000}],
+        do: assert(adjusted.(own, false) == own)
+
+    assert adjusted.(@untouched, true) == @untouched
+    assert {_timeout, 1_000} = adjusted.(@untouched, false)
+    Beam.kill(one)
+  end
+
+  test "the timeout follows tcp_retries2, and there is no cap if that is lowered", %{
+    hosts: [host, _]
+  } do
+    beam = Lan.beam(host)
+
+    [lowered, {usual, _}, {raised, _}] =
+      for retries <- [8, 15, 20] do
+        Namespace.run(host.enter, ["sh", "-c", "echo #{retries} >/proc/sys/net/ipv4/tcp_retries2"])
+
+        Beam.call(beam, RetryCap, :settings, [])
+      end
+
+    assert lowered == nil
+    assert usual >= 925_000 and raised >= usual + 5 * 120_000
+  end
+
+  test "a long round trip gets no cap" do
+    info = %TcpInfo{retransmits: 2, probes: 0, sent_ms: 0, answered_ms: 0, timeout_ms: 5}
+    assert RetryCap.suits?(info)
+    refute RetryCap.suits?(%{info | timeout_ms: 900})
+  end
+end
