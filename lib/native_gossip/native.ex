@@ -92,6 +92,10 @@ defmodule NativeGossip.Native do
   @spec place(t, name :: String.t()) :: place | nil
   def place(_loop, _name), do: :erlang.nif_error(:not_loaded)
 
+  @doc "Withdraws the place of a peer that is `gone`. It is back with the peer's next heartbeat."
+  @spec forget_if_gone(t, name :: String.t()) :: :ok
+  def forget_if_gone(_loop, _name), do: :erlang.nif_error(:not_loaded)
+
   @doc "Whether this node dials no peer, because it waits for an older node with the same name to go away."
   @spec waiting?(t) :: boolean
   def waiting?(_loop), do: :erlang.nif_error(:not_loaded)
@@ -109,6 +113,10 @@ defmodule NativeGossip.Native do
   @doc "Sets the port of the distribution for signed heartbeats; 0 if there is none."
   @spec set_port(t, :inet.port_number()) :: :ok
   def set_port(_loop, _port), do: :erlang.nif_error(:not_loaded)
+
+  @doc "Sets whether the socket takes packets that are sent to this host, and not to a group or a subnet. At first it does."
+  @spec set_unicast(t, boolean) :: :ok
+  def set_unicast(_loop, _takes_unicast?), do: :erlang.nif_error(:not_loaded)
 
   @spec drain(t) :: :ok
   def drain(_loop), do: :erlang.nif_error(:not_loaded)

@@ -2,9 +2,9 @@ defmodule NativeGossip.Network.AsErlangTest do
   @moduledoc "With `resolve`, the first dial succeeds wherever Erlang's own would."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Beam, Lan, Mesh}
-  alias NativeGossip.Dev.Network.Filter
-  alias NativeGossip.Test.Topology
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
+  alias NativeGossip.Dev.Network.{Filter, Interface}
+  alias NativeGossip.Test.{Load, Topology}
 
   defp beam(host, name, port) do
     ports = ~w(-kernel inet_dist_listen_min #{port} inet_dist_listen_max #{port})
@@ -46,6 +46,61 @@ defmodule NativeGossip.Network.AsErlangTest do
 
     assert {:ok, {10, 77, 0, 2}, 9100, 6} =
              Beam.call(one, NativeGossip.Epmd, :address_please, [~c"other", ~c"10.77.0.2", :inet])
+  end
+
+  test "peers aren't asked about a node that global doesn't expect", %{network: network} do
+    host = Lan.host(network, 3)
+
+    [caller, peer] =
+      for name <- ~w(caller peer), do: Lan.beam(host, name: name, args: Lan.resolve_flag())
+
+    Enum.each([caller, peer], &Lan.child(&1, port: 4000))
+    Mesh.await([caller, peer])
+
+    tell = {NativeGossip.Topology.Hearsay, :tell, 1}
+    {:module, _} = Beam.call(peer, Code, :ensure_loaded, [elem(tell, 0)])
+    1 = Beam.call(peer, :erlang, :trace_pattern, [tell, true, [:call_count]])
+    refute Beam.call(caller, Node, :connect, [:"unknown@10.77.0.3"])
+    assert Beam.call(peer, :erlang, :trace_info, [tell, :call_count]) == {:call_count, 0}
+  end
+
+  for {how, function} <- [{"left", :stop_node}, {"was killed", :halt}] do
+    test "a peer that #{how} is checked once, and again when it is heard", context do
+      %{there: there, one: one, other: other} = context
+
+      address = fn ->
+        Beam.call(one, NativeGossip.Epmd, :address_please, [~c"other", ~c"10.77.0.2", :inet])
+      end
+
+      Await.until("it is heard", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
+
+      if unquote(function == :halt), do: Beam.stop(other), else: Load.await_stop(other)
+      Await.until("it is gone", fn -> Lan.status(one).peers.connected end, &(&1 == 0))
+
+      # Erlang gets the address of the name, as from its own epmd module, and asks epmd by itself.
+      Await.until("it is left to Erlang", address, &(&1 == {:ok, {10, 77, 0, 2}}), within: 10_000)
+
+      Filter.drop_tcp(there, 4369)
+      there |> beam("other", 9101) |> Lan.child()
+      Await.until("it is found", address, &(&1 == {:ok, {10, 77, 0, 2}, 9101, 6}))
+    end
+  end
+
+  test "two nodes meet that have one port on two addresses of a host", %{network: network} do
+    host = Lan.host(network, 3)
+    Interface.add_address(host, 0, "10.77.0.4")
+
+    beams =
+      for last <- [3, 4] do
+        flags = ~w(-erl_epmd_port 9100 -kernel inet_dist_use_interface {10,77,0,#{last}})
+        host = %{host | address: "10.77.0.#{last}"}
+
+        host
+        |> Lan.beam(name: "app#{last}", args: flags ++ Lan.resolve_flag())
+        |> Lan.child(port: 4000)
+      end
+
+    Mesh.await(beams)
   end
 
   test "a node that no peer knows is left to Erlang", %{one: one} do

@@ -110,6 +110,25 @@ defmodule NativeGossip.Network.CandidatesTest do
     Mesh.await([one, other], within: 20_000)
   end
 
+  test "a name that resolves slowly still leads into the VPN", context do
+    Namespace.ip(context.here.enter, ["route add 10.99.0.2 dev eth0"])
+    Namespace.ip(context.there.enter, ["addr add 10.99.0.2/32 dev lo"])
+    File.write!(context.hosts, "10.99.0.2 room2\n")
+    only_listens = [connect: {:erlang, :is_atom, []}]
+    one = start(context.here, [], only_listens)
+    start(context.there, ~w(-kernel inet_dist_use_interface {10,99,0,2}), only_listens)
+    Await.until("it is heard", fn -> Lan.status(one).counters.accepted end, &(&1 > 2))
+
+    slow_dial = """
+    _starts_the_resolver = :inet.getaddr(~c"room2", :inet)
+    :sys.suspend(:inet_gethost_native)
+    :timer.apply_after(1_000, :sys, :resume, [:inet_gethost_native])
+    Node.connect(:app@room2)
+    """
+
+    assert {true, _binding} = Beam.call(one, Code, :eval_string, [slow_dial])
+  end
+
   test "behind NAT, a peer is dialled at the seed that it is heard from", context do
     Enum.each([context.here, context.there], &Filter.drop_multicast/1)
     Filter.publish(context.there, "10.77.0.102")

@@ -96,6 +96,14 @@ defmodule NativeGossip.Dev.Network.Filter do
   def drop_udp_of(host, other, port),
     do: add_rules(host, :drops, input: "ip saddr #{other.address} udp dport #{port} drop")
 
+  @doc "Of other hosts' UDP, only unicast reaches the host."
+  @spec only_unicast(Host.t()) :: :ok
+  def only_unicast(host) do
+    add_rules(host, :drops,
+      input: "meta l4proto udp fib saddr type != local fib daddr type != local drop"
+    )
+  end
+
   @doc "No multicast reaches the host from others any more, as in most clouds; broadcast does."
   @spec drop_multicast(Host.t()) :: :ok
   def drop_multicast(host) do

@@ -140,6 +140,7 @@ impl Driver {
                 Command::Report(node, report) => self.reports.push((node, report)),
                 Command::Seeds(seeds) => self.node.set_seeds(now, seeds),
                 Command::Port(port) => self.node.set_port(port),
+                Command::Unicast(takes_unicast) => self.node.set_unicast(takes_unicast),
                 Command::Drain => self.node.drain(now),
                 Command::EndSlice => ends_slice = true,
             }

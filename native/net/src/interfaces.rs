@@ -49,6 +49,20 @@ pub(crate) fn source_for(target: SocketAddr) -> io::Result<Option<IpAddr>> {
     Ok(source.ok().map(|source| source.ip()))
 }
 
+/// A link-local IPv6 group can only be bound on one interface. This takes the first one that leads to other hosts.
+pub(crate) fn with_zone(mut group: SocketAddr) -> SocketAddr {
+    if let SocketAddr::V6(group) = &mut group {
+        let usable = |found: &ScannedAddress| {
+            found.is_up
+                && found.interface.address.is_ipv6()
+                && !found.interface.address.is_loopback()
+        };
+        let first = list().unwrap_or_default().into_iter().find(usable);
+        group.set_scope_id(first.map_or(0, |found| found.interface.index));
+    }
+    group
+}
+
 /// Guesses the interface of a route from its source address, which the loopback may have as well.
 pub(crate) fn route_by_source(target: SocketAddr) -> io::Result<Option<u32>> {
     let source = source_for(target)?;

@@ -25,6 +25,14 @@ impl Places {
         lock(&self.table).get(name).cloned()
     }
 
+    /// Withdraws the place of a peer that has left or was lost, until the node publishes it again.
+    pub fn forget_if_gone(&self, name: &str) {
+        let mut table = lock(&self.table);
+        if table.get(name).is_some_and(|place| place.is_gone) {
+            table.remove(name);
+        }
+    }
+
     /// Whether this node stays out until an older one with its name is gone.
     pub fn is_waiting(&self) -> bool {
         self.is_waiting.load(Ordering::Relaxed)

@@ -20,8 +20,10 @@ const RECEIVE_BUFFER: usize = 1 << 20;
 const SEND_BUFFER: usize = 1 << 18;
 
 /// Opens the socket that receives, which has joined no group yet.
-pub(crate) fn open(config: &NetworkConfig) -> Result<UdpSocket, (SocketStep, io::Error)> {
-    let address = config.bind_address();
+pub(crate) fn open(
+    config: &NetworkConfig,
+    address: SocketAddr,
+) -> Result<UdpSocket, (SocketStep, io::Error)> {
     let domain = Domain::for_address(address);
     let socket = Socket::new(domain, Type::DGRAM, Some(Protocol::UDP));
     let socket = attempt(SocketStep::Open, socket)?;

@@ -76,17 +76,30 @@ impl SystemNetwork {
     fn socket(&self) -> io::Result<&UdpSocket> {
         self.socket.as_ref().ok_or(ErrorKind::NotConnected.into())
     }
-}
 
-impl Network for SystemNetwork {
-    fn open(&mut self) -> Result<(), (SocketStep, SystemError)> {
+    fn open_at(&mut self, address: SocketAddr) -> Result<(), (SocketStep, SystemError)> {
         self.close();
-        let opened = socket::open(&self.config).and_then(|mut socket| {
+        let opened = socket::open(&self.config, address).and_then(|mut socket| {
             let watched = self.poller.watch(&mut socket, SOCKET);
             watched.map(|()| socket).map_err(|error| (SocketStep::Watch, error))
         });
         self.socket = Some(opened.map_err(|(step, error)| (step, system_error(error)))?);
         Ok(())
+    }
+}
+
+impl Network for SystemNetwork {
+    fn open(&mut self) -> Result<(), (SocketStep, SystemError)> {
+        self.open_at(self.config.bind_address())
+    }
+
+    /// A socket that is bound to the group or the broadcast address only gets what is sent there. Where that can't be done,
+    /// it takes another port, and hears nothing.
+    fn open_aside(&mut self) -> Result<(), (SocketStep, SystemError)> {
+        // This reports a wrong `if_addr` or a port that is taken, as a node would.
+        self.open()?;
+        let target = interfaces::with_zone(self.config.target());
+        self.open_at(target).or_else(|_| self.open_at(SocketAddr::new(self.config.if_addr, 0)))
     }
 
     fn close(&mut self) {

@@ -89,6 +89,12 @@ fn set_port(gossip_loop: ResourceArc<GossipLoop>, port: u16) -> Atom {
 }
 
 #[rustler::nif]
+fn set_unicast(gossip_loop: ResourceArc<GossipLoop>, takes_unicast: bool) -> Atom {
+    gossip_loop.handle.send(Command::Unicast(takes_unicast));
+    ok()
+}
+
+#[rustler::nif]
 fn drain(gossip_loop: ResourceArc<GossipLoop>) -> Atom {
     gossip_loop.handle.send(Command::Drain);
     ok()
@@ -128,6 +134,12 @@ fn roll_call(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> Vec<(Atom, u
 fn place<'a>(env: Env<'a>, gossip_loop: ResourceArc<GossipLoop>, name: &str) -> Option<Term<'a>> {
     let place = gossip_loop.handle.places().get(name)?;
     Some(status::place_map(env, &place))
+}
+
+#[rustler::nif]
+fn forget_if_gone(gossip_loop: ResourceArc<GossipLoop>, name: &str) -> Atom {
+    gossip_loop.handle.places().forget_if_gone(name);
+    ok()
 }
 
 #[rustler::nif(name = "waiting?")]
