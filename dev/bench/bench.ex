@@ -7,6 +7,7 @@ defmodule NativeGossip.Bench do
 
   @benchmarks [
     Bench.Recovery,
+    Bench.Everyday,
     Bench.Formation,
     Bench.Heartbeats,
     Bench.Peers,

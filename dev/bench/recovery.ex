@@ -16,6 +16,7 @@ defmodule NativeGossip.Bench.Recovery do
     reset: "one connection breaks",
     reboot: "a host reboots unnoticed",
     deploy: "a node is deployed",
+    outage: "an outage of 30 s ends",
     partition: "a partition ends",
     firewall: "a firewall is repaired",
     pair: "one link is repaired",
@@ -130,6 +131,15 @@ defmodule NativeGossip.Bench.Recovery do
     Network.split(cluster.network, half)
     wait(3 * @tick_s)
     Network.heal(cluster.network, half)
+    {Encounters.now(), cluster}
+  end
+
+  # It is too short for the ticks. The calls leave data on each connection, which TCP then tries to send less and less often.
+  defp disturb(:outage, %{hosts: [host | _]} = cluster) do
+    Network.split(cluster.network, [host])
+    false = Mesh.answering?(cluster.beams)
+    wait(28)
+    Network.heal(cluster.network, [host])
     {Encounters.now(), cluster}
   end
 

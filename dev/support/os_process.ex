@@ -211,7 +211,9 @@ defmodule NativeGossip.Dev.OsProcess do
   @spec terminate(id) :: :ok
   def terminate(id), do: signal(id, "TERM")
 
-  defp signal(id, name) do
+  @doc "A signal to this one process, for example `\"STOP\"`."
+  @spec signal(id, String.t()) :: :ok
+  def signal(id, name) do
     {_, _} = System.cmd("kill", ["-" <> name, Integer.to_string(id)], stderr_to_stdout: true)
     :ok
   end

@@ -7,7 +7,7 @@ set key top right inside
 set style fill solid noborder
 set logscale x
 set xrange [1:500000]
-set yrange [7.6:-0.6]
+set yrange [8.6:-0.6]
 
 side(y) = rows("recovery", "event", y)
 plot side("ours") using 2:0:(1):2:($0 - 0.36):($0 - 0.02) with boxxyerror linestyle 1 title "native_gossip", \
