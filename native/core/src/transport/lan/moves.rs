@@ -18,6 +18,7 @@ const FORGOTTEN: Duration = Duration::from_secs(600);
 
 struct Known {
     interface: InterfaceAddress,
+    prefix_len: u8,
     since: Time,
     lost_at: Option<Time>,
 }
@@ -30,10 +31,11 @@ impl Moves {
     /// Returns the addresses that this scan shows to be replaced.
     pub(super) fn scanned(&mut self, now: Time, found: &[ScannedAddress]) -> Vec<IpAddr> {
         // IPv6 link-local addresses are ignored: every interface has one, so they come and go with each container.
-        let present: Vec<&InterfaceAddress> = found
+        let present: Vec<&ScannedAddress> = found
             .iter()
-            .map(|found| &found.interface)
-            .filter(|interface| interface.address.is_ipv4() || is_assigned(interface.address))
+            .filter(|found| {
+                found.interface.address.is_ipv4() || is_assigned(found.interface.address)
+            })
             .collect();
 
         self.0.retain(|known| known.lost_at.is_none_or(|at| now - at < FORGOTTEN));
@@ -42,20 +44,20 @@ impl Moves {
         self.take_replaced(now)
     }
 
-    fn note_losses(&mut self, now: Time, present: &[&InterfaceAddress]) {
+    fn note_losses(&mut self, now: Time, present: &[&ScannedAddress]) {
         for known in &mut self.0 {
-            if present.iter().any(|interface| interface.address == known.interface.address) {
-                known.lost_at = None;
-            } else if known.lost_at.is_none() {
-                known.lost_at = Some(now);
+            match present.iter().find(|found| found.interface.address == known.interface.address) {
+                // A recreated interface has the same address, but another index.
+                Some(found) => *known = Known::new(found, known.since),
+                None => known.lost_at = known.lost_at.or(Some(now)),
             }
         }
     }
 
-    fn add_new(&mut self, now: Time, present: &[&InterfaceAddress]) {
-        for &interface in present {
-            if self.0.iter().all(|known| known.interface.address != interface.address) {
-                self.0.push(Known { interface: interface.clone(), since: now, lost_at: None });
+    fn add_new(&mut self, now: Time, present: &[&ScannedAddress]) {
+        for found in present {
+            if self.0.iter().all(|known| known.interface.address != found.interface.address) {
+                self.0.push(Known::new(found, now));
             }
         }
     }
@@ -78,6 +80,15 @@ impl Moves {
 }
 
 impl Known {
+    fn new(found: &ScannedAddress, since: Time) -> Self {
+        Self {
+            interface: found.interface.clone(),
+            prefix_len: found.prefix_len,
+            since,
+            lost_at: None,
+        }
+    }
+
     /// Whether `old` is lost, and this address has taken over from it.
     fn replaces(&self, now: Time, old: &Self) -> bool {
         let Some(lost_at) = old.lost_at else { return false };
@@ -85,14 +96,25 @@ impl Known {
         if self.lost_at.is_some() || !is_same_family || !is_assigned(self.interface.address) {
             return false;
         }
+        let has_lasted = now - lost_at >= SHORT_LOSS;
+        let is_same_interface = self.interface.name == old.interface.name;
         if self.since >= lost_at {
-            return true;
+            // An address in another network and on another interface may be that of a bridge, which has nothing to do with
+            // the loss.
+            return is_same_interface || self.is_in_subnet_of(old) || has_lasted;
         }
         // This address was there before the loss, so it may be a floating address rather than a successor. It only counts
         // if it was added to the same interface after the old one, and once the loss has lasted.
-        self.interface.index == old.interface.index
-            && self.since > old.since
-            && now - lost_at >= SHORT_LOSS
+        is_same_interface && self.since > old.since && has_lasted
+    }
+
+    fn is_in_subnet_of(&self, other: &Self) -> bool {
+        let common_bits = match (self.interface.address, other.interface.address) {
+            (IpAddr::V4(one), IpAddr::V4(two)) => (one.to_bits() ^ two.to_bits()).leading_zeros(),
+            (IpAddr::V6(one), IpAddr::V6(two)) => (one.to_bits() ^ two.to_bits()).leading_zeros(),
+            _ => return false,
+        };
+        common_bits >= other.prefix_len.into()
     }
 }
 
