@@ -135,3 +135,29 @@ fn one_peer_that_misses_the_older_twin_does_not_make_it_lose_the_others() {
     });
     assert_eq!(pushed, 0, "of 10");
 }
+
+#[test]
+fn a_node_that_only_hears_the_waiting_twin_counts_it_as_signed() {
+    let mut old = Machine::new("app@there", required(), &[(2, "10.0.0.2")]);
+    let mut new = Machine::new("new@there", required(), &[(2, "10.0.0.3")]);
+    let mut me = Machine::new("me@here", required(), &[(2, "10.0.0.1")]);
+    for machine in [&mut old, &mut new, &mut me] {
+        machine.pass(secs(30));
+    }
+    new.node.set_identity(at(new.now), Some(name("app@there")));
+    for step in 0..20_000 {
+        for packet in old.pass(millis(1)) {
+            new.hear("10.0.0.2", GROUP, &packet.bytes);
+        }
+        me.pass(millis(1));
+        for packet in new.pass(millis(1)) {
+            old.hear("10.0.0.3", GROUP, &packet.bytes);
+            if step > 5000 {
+                me.hear("10.0.0.3", GROUP, &packet.bytes);
+            }
+        }
+    }
+    assert!(new.node.is_waiting(at(new.now)));
+    let readiness = me.node.readiness(at(me.now));
+    assert_eq!((readiness.unsigned, readiness.signed), (0, vec![1]));
+}

@@ -1,0 +1,58 @@
+//! A topology with a `connect` or `list_nodes` of its own, whose peers are checked again.
+
+use std::iter;
+
+use native_gossip_core::{
+    Config, Event, NodeName, Report,
+    packet::{self, Keyring},
+};
+
+use crate::simulation::{
+    GROUP,
+    machine::{Machine, at, name},
+    millis, secs,
+};
+
+fn start() -> Machine {
+    let config = Config { refresh_interval: Some(secs(5)), ..Config::default() };
+    let mut me = Machine::new("me@here", config, &[(2, "10.0.0.1")]);
+    me.pass(secs(5));
+    me
+}
+
+fn hear(me: &mut Machine, source: &str, node: &NodeName) {
+    me.hear(source, GROUP, &packet::encode(node, &Keyring::default(), [0; 16]));
+}
+
+#[test]
+fn a_failed_recheck_is_a_disconnect() {
+    let mut me = start();
+    let peer = name("peer@there");
+    for report in [Report::Connected, Report::Unreachable, Report::Connected] {
+        hear(&mut me, "10.0.0.2", &peer);
+        assert_eq!(me.node.next_announcement(at(me.now)), Some(peer.clone()));
+        me.node.report(at(me.now), &peer, report);
+        me.pass(secs(6));
+    }
+    let events = me.node.take_events();
+    let of_peer: Vec<_> =
+        events.iter().map(Event::name).filter(|name| name.starts_with("peer_")).collect();
+    assert_eq!(of_peer, ["peer_connected", "peer_disconnected", "peer_connected"]);
+}
+
+#[test]
+fn sixteen_hosts_that_do_not_answer_delay_the_next_one_by_a_fifth_of_a_second() {
+    for (dead, delay_ms) in [(15, 0), (16, 200), (80, 1000)] {
+        let mut me = start();
+        for n in 0..dead {
+            hear(&mut me, &format!("10.0.0.{}", n + 10), &name(&format!("dead{n}@h")));
+        }
+        me.pass(millis(1));
+        let (live, began) = (name("live@h"), me.now);
+        hear(&mut me, "10.0.0.2", &live);
+        while !iter::from_fn(|| me.node.next_announcement(at(me.now))).any(|node| node == live) {
+            me.pass(millis(1));
+        }
+        assert!((me.now - began).abs_diff(millis(delay_ms)) <= millis(10), "{:?}", me.now - began);
+    }
+}
