@@ -80,6 +80,30 @@ defmodule NativeGossip.OtpTest do
     end
   end
 
+  @tag skip: if(:os.type() != {:unix, :linux}, do: "it reads /proc")
+  test "a look at a closing socket leaves it non-blocking, and nothing waits for it" do
+    {:ok, listener} = :gen_tcp.listen(0, ip: @loopback, active: false)
+    {:ok, number} = :inet.port(listener)
+    {:ok, port} = :gen_tcp.connect(@loopback, number, active: false, high_watermark: 100_000_000)
+    socket = Otp.socket(port)
+
+    flags = fn ->
+      Regex.run(~r/flags:.*/, File.read!("/proc/self/fdinfo/#{socket.descriptor}"))
+    end
+
+    before = flags.()
+
+    :ok = :gen_tcp.send(port, <<0::20_000_000*8>>)
+    Port.close(port)
+    assert Otp.open?(socket)
+    assert {:error, _closed} = :inet.getopts(port, [:keepalive])
+    assert {:ok, <<_state>>} = Otp.raw_option(socket, {6, 11}, 1)
+    assert flags.() == before
+
+    Otp.abort(socket)
+    Await.until("it is closed", fn -> Otp.open?(socket) end, &not/1)
+  end
+
   test "a socket is only aborted while its descriptor is still its own" do
     {:ok, listener} = :gen_tcp.listen(0, ip: @loopback, active: false)
     {:ok, port} = :inet.port(listener)

@@ -268,18 +268,21 @@ defmodule NativeGossip.Otp do
 
   # The VM may close the descriptor at any moment, even while its port is still listed, and give its number to another
   # socket. A duplicate can't change, so its ends show whether it is ours.
+  #
+  # `:socket.close/1` would make the socket blocking, for the original too, and its next write could freeze the VM. So the
+  # duplicate has a process of its own, and closes when that ends.
   defp with_duplicate(socket, function) do
-    or_else({:error, :closed}, fn ->
+    use_duplicate = fn ->
       true = open?(socket)
       {:ok, duplicate} = :socket.open(socket.descriptor, %{dup: true})
+      true = ends(duplicate) == socket.ends
+      function.(duplicate)
+    end
 
-      try do
-        true = ends(duplicate) == socket.ends
-        function.(duplicate)
-      after
-        :socket.close(duplicate)
-      end
-    end)
+    {_pid, monitor} =
+      spawn_monitor(fn -> Process.exit(self(), or_else({:error, :closed}, use_duplicate)) end)
+
+    receive do: ({:DOWN, ^monitor, _, _, result} -> result)
   end
 
   defp ends(duplicate) do
