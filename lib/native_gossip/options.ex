@@ -162,10 +162,11 @@ defmodule NativeGossip.Options do
     end
   end
 
-  # A string is only refused as a secret if it is blank, so it is safe to show. Any other term may contain a secret.
-  defp shown(:secret, wrong) when not is_binary(wrong) and wrong != [], do: @hidden
+  # A string is only refused as a secret if it is blank, so it is safe to show. Most other terms may contain a secret.
+  defp shown(:secret, wrong) when not is_binary(wrong) and wrong not in [nil, []], do: @hidden
   defp shown(_name, wrong), do: inspect(wrong)
 
+  defp advice(nil), do: "; if it comes from an environment variable, that isn't set"
   defp advice({:system, _variable}), do: "; read the variable with System.fetch_env!/1"
   defp advice({:system, variable, _default}), do: advice({:system, variable})
 

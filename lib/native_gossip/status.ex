@@ -7,6 +7,8 @@ defmodule NativeGossip.Status do
   | `findings` | the problems that are open now, causes first, at most 32 per code. See `NativeGossip.Finding` |
   | `topology`, `node` | the names of the topology and of this node (nil if it has none) |
   | `peers` | the number of peers in each state of `NativeGossip.Peer` |
+  | `unheard` | the nodes in `Node.list/0` that this one has never heard, as with one common seed. They aren't among `peers` |
+  | `authentication` | the option of that name |
   | `draining` | whether `NativeGossip.drain/1` was called |
   | `heartbeat_form` | `:sealed` (encrypted and signed), `:signed` or `:plain` |
   | `incarnation` | the random number that identifies this run in signed heartbeats, or nil |
@@ -44,7 +46,7 @@ defmodule NativeGossip.Status do
     :faults
   ]
   @enforce_keys @fields
-  defstruct @fields ++ [findings: []]
+  defstruct @fields ++ [findings: [], unheard: [], authentication: :compatible]
 
   @typedoc "A number of milliseconds."
   @type ms :: non_neg_integer
@@ -89,6 +91,8 @@ defmodule NativeGossip.Status do
           findings: [Finding.t()],
           topology: term,
           node: node | nil,
+          unheard: [node],
+          authentication: :compatible | :required,
           draining: boolean,
           incarnation: non_neg_integer | nil,
           heartbeat_form: Options.heartbeat_form(),
@@ -130,6 +134,7 @@ defmodule NativeGossip.Status do
       packets: [packets(status.counters)],
       refused: Enum.map(Enum.sort(status.last_refused), &refusal(&1, status)),
       signing: signing(status.readiness),
+      accepts: [accepts(status.authentication)],
       finding: Enum.map(status.findings, &"#{&1.level}: #{&1}")
     ]
 
@@ -141,8 +146,15 @@ defmodule NativeGossip.Status do
     {connected, others} = Map.pop(status.peers, :connected)
     states = for {state, count} <- Enum.sort(others), count > 0, do: ", #{count} #{state}"
     flags = for {flag, true} <- Map.take(status, [:draining, :overloaded]), do: ", #{flag}"
-    "#{topology(status.topology)}: #{count(connected, "peer")} connected#{states}#{flags}"
+    peers = count(connected + length(status.unheard), "peer")
+    "#{topology(status.topology)}: #{peers} connected#{unheard(status.unheard)}#{states}#{flags}"
   end
+
+  defp unheard([]), do: ""
+  defp unheard(nodes), do: " (#{length(nodes)} not heard)"
+
+  defp accepts(:required), do: "only signed heartbeats (authentication: :required)"
+  defp accepts(:compatible), do: "unsigned heartbeats too (authentication: :compatible)"
 
   defp socket(socket) do
     state = if socket.open, do: "open", else: "closed"

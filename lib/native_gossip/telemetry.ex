@@ -30,6 +30,7 @@ defmodule NativeGossip.Telemetry do
   | `address` of a connection | its other end, if the peer's heartbeats come from elsewhere |
   | `heartbeat_form` | `:sealed`, `:signed` or `:plain` |
   | `taken`, `lost` | heartbeats received and missed so far; nil if the node doesn't sign |
+  | `probing` | whether a probe will look for the cause, and emit `[:native_gossip, :connect, :failed]` |
   | `probe` | a `NativeGossip.Probe.Result` |
   | `off_ms`, `by_ms` | how far a clock is ahead of ours, and how far it was set ahead |
   | `step`, `code`, `text` | the system call that failed, the OS error number and its message |
@@ -39,7 +40,7 @@ defmodule NativeGossip.Telemetry do
   | `awaited`, `outcome`, `alive` | the `:nodes` option, `:ok` or `:error`, and whether this node has a name |
   | `names_missing` | whether the nodes were connected in time, but `global` didn't have their names yet |
   | `connected`, `absent`, `heard`, `waited_ms` | see `NativeGossip.await/2` |
-  | `option`, `suggestion` | a key of the config, and the option that it resembles |
+  | `option`, `suggestion`, `flag` | a key of the config, the option that it resembles, and a flag of the VM |
   | `expected` | whether it is probably harmless, and so only an info: a missing name or secret, a seed that isn't listed yet, or multicast that fails on a node with seeds |
   | `heartbeats_arrive` | if ticks timed out, whether the peer was still heard |
   | `loops`, `schedulers` | the number of topologies and of dirty IO schedulers |

@@ -31,7 +31,7 @@ defmodule NativeGossip.Diagnosis.PresentTest do
     assert [%{code: :port_refused}] = Lan.doctor(one).findings
     await_finding(one, :port_refused)
     codes = fn -> for "[" <> line <- Lan.lines(one, :warning), do: hd(String.split(line, "]")) end
-    Await.until("each is logged once", codes, &(&1 == ~w(not_connected cookie port_refused)))
+    Await.until("each is logged once", codes, &(&1 == ~w(cookie port_refused)))
   end
 
   test "a connection that keeps ending has its reason", %{here: here, there: there} do

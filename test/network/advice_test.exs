@@ -29,6 +29,19 @@ defmodule NativeGossip.Network.AdviceTest do
     assert await_fix(one, :family) =~ "Start all nodes with -proto_dist inet6_tcp"
   end
 
+  test "hosts that only reach each other over IPv6 lack -proto_dist", %{network: network} do
+    hosts = ipv6_hosts(network)
+
+    [one, _other] =
+      for host <- hosts do
+        address = "10.#{host.number}.0.1"
+        Namespace.ip(host.enter, ["address add #{address}/24 dev eth0"])
+        %{host | family: :inet, address: address} |> Lan.beam() |> Lan.child(@group)
+      end
+
+    assert await_fix(one, :host_unreachable) =~ "-proto_dist inet6_tcp"
+  end
+
   test "IPv6 hosts only have link-local addresses", %{network: network} do
     hosts = ipv6_hosts(network)
     for host <- hosts, do: Namespace.ip(host.enter, ["address flush dev eth0 scope global"])

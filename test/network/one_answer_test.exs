@@ -49,6 +49,7 @@ defmodule NativeGossip.Network.OneAnswerTest do
     other = Lan.beam(there, cookie: "another")
     Enum.each([one, other], &Lan.join(&1, []))
     assert_one_answer(one, :cookie)
+    assert ["[cookie] " <> _] = Lan.lines(one, :warning)
 
     Beam.call(other, Node, :set_cookie, [:native_gossip])
     Mesh.await([one, other])

@@ -6,8 +6,8 @@ defmodule NativeGossip.Network.OneSeedTest do
   alias NativeGossip.Dev.Network.Filter
   alias NativeGossip.Test.Load
 
-  defp start(host),
-    do: host |> Lan.room() |> Lan.child(seeds: ["10.77.0.1"], broadcast_fallback: false)
+  defp start(host, args \\ []),
+    do: host |> Lan.room(args: args) |> Lan.child(seeds: ["10.77.0.1"], broadcast_fallback: false)
 
   test "all nodes connect, and stay connected while the seed restarts", %{network: network} do
     [seed_host | _] = hosts = Enum.map(1..4, &Lan.host(network, &1))
@@ -20,6 +20,13 @@ defmodule NativeGossip.Network.OneSeedTest do
     [seed | [one, other, _] = others] = beams = Enum.map(hosts, &start/1)
     Mesh.await_answers(beams)
     assert Enum.map(Beam.call(one, NativeGossip, :peers, [:lan]), & &1.name) == ["#{seed.name}"]
+
+    Await.until(
+      "all count",
+      fn -> "#{Lan.status(one)}" end,
+      &(&1 =~ "3 peers connected (2 not heard)")
+    )
+
     Enum.each(others, &Lan.count_losses/1)
     Load.stream(one, other)
 
@@ -29,5 +36,17 @@ defmodule NativeGossip.Network.OneSeedTest do
     Mesh.await_answers([seed | others])
     Await.until("it hears all", fn -> Lan.status(seed).peers.connected end, &(&1 == 3))
     assert others |> Enum.flat_map(&Lan.losses/1) |> Enum.uniq() == [seed.name]
+  end
+
+  for flag <- ["connect_all false", "dist_auto_connect never"] do
+    test "with #{flag}, status and map name that flag", %{network: network} do
+      hosts = Enum.map(1..3, &Lan.host(network, &1))
+      Enum.each(hosts, &Filter.drop_multicast/1)
+      [seed, one, _other] = Enum.map(hosts, &start(&1, ~w(-kernel #{unquote(flag)})))
+      assert "#{Lan.status(one)}" =~ "[no_introductions] with #{unquote(flag)}"
+
+      map = fn -> "#{Beam.call(seed, NativeGossip, :map, [:lan])}" end
+      refute Await.until("the map names it", map, &(&1 =~ unquote(flag))) =~ "switch"
+    end
   end
 end

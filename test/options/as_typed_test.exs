@@ -57,6 +57,15 @@ defmodule NativeGossip.Options.AsTypedTest do
         do: assert([_] = warnings([{key, 1}]))
   end
 
+  test "a secret whose variable isn't set is shown as nil, and the others aren't shown" do
+    error =
+      assert_raise ArgumentError, ~r/got: nil; .* isn't set/, fn ->
+        warnings(secret: ["hunter2", nil])
+      end
+
+    refute error.message =~ "hunter2"
+  end
+
   test "a near miss of a protective option stops the start, and its value isn't shown" do
     for key <-
           ~w(secrets secert SECRET gossip_secret auth authentification alow allowed_nodes clustr)a do

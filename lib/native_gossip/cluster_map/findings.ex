@@ -8,6 +8,8 @@ defmodule NativeGossip.ClusterMap.Findings do
   alias NativeGossip.Diagnosis.{Table, Thresholds}
   alias NativeGossip.Output.Words
 
+  @of_unmet_nodes [:apart, :not_heard, :not_asked]
+
   @spec of(ClusterMap.t(), answers :: %{String.t() => Answer.t()}) :: [ClusterMap.finding()]
   def of(map, answers) do
     answered = Enum.filter(map.nodes, &(&1.status == :answered))
@@ -23,7 +25,10 @@ defmodule NativeGossip.ClusterMap.Findings do
     of_hearing =
       rows |> Enum.concat() |> Comparison.of_hearing() |> Enum.reject(&explained?(&1, reported))
 
-    compared = Enum.map(of_hearing ++ Comparison.of_missing_answers(map), &attribute/1)
+    compared =
+      (of_hearing ++ Comparison.of_missing_answers(map))
+      |> Enum.map(&blame_flag(&1, answers))
+      |> Enum.map(&attribute/1)
 
     (reported ++ compared)
     |> Enum.map(&to_public/1)
@@ -78,6 +83,22 @@ defmodule NativeGossip.ClusterMap.Findings do
   defp explained?(%{nodes: nodes}, reported) do
     Enum.any?(reported, &(&1.code in Table.codes(:host) and nodes -- &1.faulty == []))
   end
+
+  # With one common seed, it is normal that nodes don't hear each other. They only stay apart if a flag keeps `global`
+  # from dialling, so that comes before firewalls and switches.
+  defp blame_flag(%{code: code, nodes: names} = finding, answers) when code in @of_unmet_nodes do
+    flags =
+      for name <- names,
+          %{code: :no_introductions} = flag <- answers[name][:findings] || [],
+          do: flag
+
+    case flags do
+      [] -> finding
+      [flag | _] -> %{finding | seen: "#{finding.seen}: #{flag.seen}", fix: flag.fix}
+    end
+  end
+
+  defp blame_flag(finding, _answers), do: finding
 
   # Among several nodes, a comparison can't tell which one has the problem. So only a finding about one node blames it.
   defp attribute(%{nodes: [node]} = finding) do

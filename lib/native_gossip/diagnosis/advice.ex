@@ -4,6 +4,8 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   alias NativeGossip.Diagnosis.Table
 
+  @no_way [:host_unreachable, :epmd_refused, :epmd_filtered, :port_filtered, :name_elsewhere]
+
   @doc "The most specific advice that there is."
   @spec fix(code :: atom, facts :: map, os :: atom) :: String.t()
   def fix(code, facts, os) do
@@ -50,6 +52,11 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   defp by_facts(:family, %{link_local_only?: true}) do
     "Give its host an address that isn't link-local. For IPv6, start all nodes with -proto_dist inet6_tcp"
+  end
+
+  defp by_facts(code, %{family: :inet, ipv6?: true}) when code in @no_way do
+    "Its heartbeats arrive over IPv6. If the hosts only reach each other that way, start all nodes with " <>
+      "-proto_dist inet6_tcp. Otherwise check the IPv4 route and the firewalls"
   end
 
   defp by_facts(:host_unreachable, %{heard?: true, on_link?: true, reason: :ehostunreach}) do

@@ -8,9 +8,7 @@ defmodule NativeGossip.Diagnosis.EventRules do
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.Event
 
-  # How the heartbeats of a cluster with another secret are refused. If this node has peers, its own secret is right, so
-  # these are only an info.
-  @foreign [:undecryptable, :unsealed, :signature, :malformed]
+  @foreign Event.foreign_causes()
 
   @spec level(Event.name(), fields :: map) :: :debug | :info | :warning
   def level(:packets_refused, %{cause: :doctor}), do: :info
@@ -31,7 +29,9 @@ defmodule NativeGossip.Diagnosis.EventRules do
   def level(:seed_unresolved, %{expected: true}), do: :info
   def level(:fault_raised, %{expected: true}), do: :info
   def level(:option_warning, %{warning: :local_only, expected: false}), do: :warning
-  def level(:option_warning, %{warning: code}) when code in [:local_only, :no_seeds], do: :info
+  def level(:option_warning, %{warning: :local_only}), do: :info
+  def level(:option_warning, %{warning: code}), do: Table.level(code)
+  def level(:peer_unreachable, %{probing: true}), do: :info
   def level(name, _fields), do: Event.describe(name).level
 
   @doc "The finding that an event reports, if any."
@@ -53,6 +53,7 @@ defmodule NativeGossip.Diagnosis.EventRules do
   def of_event({:node_unnamed, _fields} = event), do: event_finding(event, :not_alive, [])
   def of_event({:node_stopped, _fields}), do: Finding.new(:not_alive)
   def of_event({:twin_awaited, fields}), do: Finding.new(:twin, Map.put(fields, :waiting, true))
+  def of_event({:peer_unreachable, %{probing: true}}), do: nil
   def of_event({:peer_unreachable, fields}), do: Finding.new(:not_connected, fields)
   def of_event({:connect_failed, fields}), do: Probe.finding(fields.probe)
 

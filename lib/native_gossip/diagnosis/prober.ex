@@ -57,15 +57,10 @@ defmodule NativeGossip.Diagnosis.Prober do
     {:noreply, %{state | log: Map.put(log, node, history)}}
   end
 
-  # A probe only explains connections that Erlang makes, and a custom `connect` may use another transport. There are two
-  # signs that it doesn't. `connect` or `list_nodes` is Erlang's own, so the topology is about Erlang's connections. Or
+  # A probe only explains connections that Erlang makes, and a custom `connect` may use another transport. It doesn't if
   # `Witness` has recorded a failed attempt: Erlang dialled the node, or `connect` crashed, which a probe reports too.
-  defp dialled_by_erlang?(%Entry{cluster: cluster}, name) do
-    modules =
-      for {module, _function, _arguments} <- [cluster.connect, cluster.list_nodes], do: module
-
-    uses_erlang? = Enum.any?(modules, &(&1 in [:net_kernel, :erlang, Node]))
-    uses_erlang? or Causes.get(name, :attempt) != nil
+  defp dialled_by_erlang?(entry, name) do
+    Entry.uses_erlang?(entry) or Causes.get(name, :attempt) != nil
   end
 
   # The peer may connect or restart during the probe, so its problem is looked up before and after.

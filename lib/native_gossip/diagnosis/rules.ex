@@ -76,6 +76,8 @@ defmodule NativeGossip.Diagnosis.Rules do
   defp of_twin(nil, _node), do: []
   defp of_twin(twin, node), do: [Finding.new(:name_shared, node: node), Finding.new(:twin, twin)]
 
+  # `probe` is nil until a probe has looked for the cause. An unstable connection isn't reported before that: the core can't
+  # see who ends it, and it may only be `global` cutting a healthy one because of another pair.
   defp of_connection(%{probe: nil, problem: :unstable}, _failing), do: []
 
   defp of_connection(%{probe: nil, peer: %{name: name}}, _failing) do

@@ -24,7 +24,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
         GlobalGuard.warnings() ++ entry.warnings ++ Entry.seed_warnings(entry)
 
     case Loop.ask(entry, &read(&1, wanted)) do
-      {:ok, reading} -> {:ok, new(reading, entry.topology, entry.options.seeds, warnings)}
+      {:ok, reading} -> {:ok, new(reading, entry.topology, entry.options, warnings)}
       {:error, exception} -> {:error, exception}
     end
   end
@@ -50,9 +50,9 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     }
   end
 
-  @spec new(reading, topology :: term, seeds :: list, [Event.t()]) :: t
-  def new(%{status: fields} = reading, topology, seeds, warnings) do
-    status = status(fields, topology)
+  @spec new(reading, topology :: term, options :: map, [Event.t()]) :: t
+  def new(%{status: fields} = reading, topology, options, warnings) do
+    status = status(fields, topology, options)
 
     {of_connections, of_heartbeats} =
       Enum.split_with(fields.problems, &(&1.problem in [:unreachable, :unstable]))
@@ -64,7 +64,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
       problems: of_heartbeats,
       hidden: reading.hidden,
       twin: fields.twin,
-      seeds?: seeds != [],
+      seeds?: options.seeds != [],
       alone?: fields.heard == 0
     }
 
@@ -82,10 +82,12 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   end
 
   # The NIF returns `counters`, `last_refused` and `peers` as keyword lists.
-  defp status(fields, topology) do
+  defp status(fields, topology, options) do
     %{
       struct(Status, fields)
       | topology: topology,
+        authentication: options.authentication,
+        unheard: fields.unheard -- Node.list(:hidden),
         counters: Map.new(fields.counters),
         last_refused: Map.new(fields.last_refused),
         peers: Map.new(fields.peers)

@@ -141,7 +141,8 @@ defmodule NativeGossip.Diagnosis.Table do
      "Pass this node to :net_kernel.allow/1 there. If it has no such list, this node's OTP is too old for it"},
     {:cookie, :warning, "the nodes have different cookies", "Give both nodes the same cookie"},
     {:kept_apart, :warning, "`global` cuts connections because {pair} can't reach each other",
-     "Read the status of those two. If it names no obstacle, test the path with a doctor on both hosts (options answer and to)"},
+     "Read the status of those two. If it names no obstacle, check that neither has dist_auto_connect set, " <>
+       "then test the path with a doctor on both hosts (options answer and to)"},
     {:disconnected, :warning,
      "this node keeps closing the connection, and `global` logged no reason",
      "Look for calls to Node.disconnect/1, for example in another libcluster strategy. " <>
@@ -168,7 +169,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:name_forms, :warning, "some nodes have long names ({long}), others short ones ({short})",
      "Start all nodes with --name, or all with --sname"},
     {:not_connected, :warning, "unable to connect to {node}, although its heartbeats arrive",
-     "If this lasts, NativeGossip.Probe.run/1 looks for the cause"},
+     "If this lasts, NativeGossip.Doctor.run/0 looks for the cause"},
     {:hears_nobody, :warning, "{node} doesn't hear any other node",
      "Check its secret, its multicast_if, and that its firewall lets UDP in"},
     {:heard_by_nobody, :warning, "no other node hears {node}",
@@ -244,6 +245,9 @@ defmodule NativeGossip.Diagnosis.Table do
     {:no_seeds, :info,
      "this node runs on Kubernetes without seeds, so it may only find the pods on its own host",
      "Set the option seeds to the name of a headless service"},
+    {:no_introductions, :info,
+     "with {flag}, Erlang doesn't connect the nodes that only hear a common seed",
+     "Unless the seeds lead to all hosts, list them all, or remove that flag"},
     {:secret_nil, :warning, "secret is nil, so heartbeats are plain",
      "Read it with System.fetch_env!/1, or remove the option if you want plain heartbeats"},
     {:secret_padded, :warning,

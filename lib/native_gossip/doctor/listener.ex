@@ -48,7 +48,9 @@ defmodule NativeGossip.Doctor.Listener do
     if now() < deadline do
       listen(listener, deadline)
     else
-      native |> Snapshot.read(:peers) |> Snapshot.new(plan.topology, _seeds = [], plan.warnings)
+      # This loop sends nothing to the seeds, so it can't rely on them.
+      options = %{plan.options | seeds: []}
+      native |> Snapshot.read(:peers) |> Snapshot.new(plan.topology, options, plan.warnings)
     end
   end
 

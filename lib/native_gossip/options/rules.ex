@@ -87,7 +87,8 @@ defmodule NativeGossip.Options.Rules do
       broadcast_to_group(options),
       unused_interfaces(options),
       bound_to_one_address(options, os_type),
-      no_seeds(options)
+      no_seeds(options),
+      no_introductions(options)
     ]
     |> Enum.concat()
     |> Enum.map(&{:option_warning, &1})
@@ -166,6 +167,16 @@ defmodule NativeGossip.Options.Rules do
       [%{warning: :no_seeds}]
     else
       []
+    end
+  end
+
+  # Nodes that only hear a seed rely on `global` to dial each other.
+  defp no_introductions(%{seeds: []}), do: []
+
+  defp no_introductions(_options) do
+    for {key, value} <- [connect_all: false, dist_auto_connect: :never, dist_auto_connect: :once],
+        Application.get_env(:kernel, key) == value do
+      %{warning: :no_introductions, flag: "#{key} #{value}"}
     end
   end
 

@@ -56,6 +56,10 @@ defmodule NativeGossip.Output.Log do
     "disconnected from #{node_name(node)}: #{@disconnected[reason]}"
   end
 
+  def news(:peer_unreachable, %{node: node}) do
+    "unable to connect to #{node_name(node)} so far. If that lasts, a finding will say why"
+  end
+
   def news(:global_repaired, %{node: node}) do
     "`global` had lost track of #{node_name(node)}, so the two exchange their names again"
   end

@@ -71,6 +71,15 @@ defmodule NativeGossip.Topology.Entry do
     :erlang.phash2(Map.take(options, [:multicast_addr, :port, :secret, :cluster]))
   end
 
+  @doc "Whether `connect` or `list_nodes` is Erlang's own, so that the topology is about Erlang's connections."
+  @spec uses_erlang?(t) :: boolean
+  def uses_erlang?(%__MODULE__{cluster: cluster}) do
+    Enum.any?(
+      [cluster.connect, cluster.list_nodes],
+      &(elem(&1, 0) in [:net_kernel, :erlang, Node])
+    )
+  end
+
   @doc "The tables of all entries in this VM. This looks at every ETS table."
   @spec tables() :: [:ets.table()]
   def tables, do: Enum.filter(:ets.all(), &(:ets.info(&1, :name) == __MODULE__))

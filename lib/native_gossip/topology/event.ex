@@ -71,11 +71,12 @@ defmodule NativeGossip.Topology.Event do
     fault_cleared: @of_faults,
     packets_refused: [:alone, :heartbeat_form],
     peer_connected: [:address],
+    peer_unreachable: [:probing],
     peer_disconnected: [:heartbeats_arrive],
     seed_unresolved: [:expected],
     cluster_awaited: [:heard, :on_timeout, :names_missing],
     node_unnamed: [:expected],
-    option_warning: [:address, :expected, :group, :other, :option, :suggestion]
+    option_warning: [:address, :expected, :flag, :group, :other, :option, :suggestion]
   ]
 
   # All other fields are metadata.
@@ -107,6 +108,10 @@ defmodule NativeGossip.Topology.Event do
   end
 
   def fault(fields, _seeds_suffice?), do: {:fault_raised, fields}
+
+  @doc "How the heartbeats of a cluster with another secret are refused. They only matter to a node that has no peers."
+  @spec foreign_causes() :: [:undecryptable | :unsealed | :signature | :malformed, ...]
+  def foreign_causes, do: [:undecryptable, :unsealed, :signature, :malformed]
 
   @spec measurement?(field :: atom) :: boolean
   def measurement?(field), do: field in @measurements

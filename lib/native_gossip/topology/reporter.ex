@@ -15,6 +15,11 @@ defmodule NativeGossip.Topology.Reporter do
   # In ms. A peer's heartbeats still count as arriving if the next one is at most this late.
   @heartbeat_delay 500
 
+  # Another cluster's packets are a warning on a node without peers. But one that starts may hear them before its first peer,
+  # so it holds them back for this many ms.
+  @start_ms 3_000
+  @held_causes [:cluster | Event.foreign_causes()]
+
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
@@ -40,18 +45,36 @@ defmodule NativeGossip.Topology.Reporter do
   @impl true
   def init(entry) do
     Entry.put_process(entry, :reporter, self())
-    {:ok, entry}
+    Process.send_after(self(), {__MODULE__, :started}, @start_ms)
+    {:ok, %{entry: entry, held: []}}
+  end
+
+  # `held` is nil once the start is over. The core's backoff limits how many there are.
+  @impl true
+  def handle_cast(
+        {:packets_refused, %{alone: true, cause: cause} = fields},
+        %{held: held} = state
+      )
+      when held != nil and cause in @held_causes do
+    {:noreply, %{state | held: held ++ [fields]}}
+  end
+
+  def handle_cast(event, state) do
+    emit(event, state.entry)
+    {:noreply, state}
   end
 
   @impl true
-  def handle_cast(event, entry) do
-    Enum.each(expand(event, entry), &Event.emit(entry.topology, &1))
-    {:noreply, entry}
+  def handle_info({__MODULE__, :started}, %{entry: entry} = state) do
+    alone? = Native.counters(entry.native).accepted == 0
+    for fields <- state.held, do: emit({:packets_refused, %{fields | alone: alone?}}, entry)
+    {:noreply, %{state | held: nil}}
   end
 
   # Telemetry handlers run in this process, and may leave messages behind.
-  @impl true
-  def handle_info(_stray, entry), do: {:noreply, entry}
+  def handle_info(_stray, state), do: {:noreply, state}
+
+  defp emit(event, entry), do: Enum.each(expand(event, entry), &Event.emit(entry.topology, &1))
 
   defp expand(:check_name, entry), do: NodeWatch.warnings(entry)
 
@@ -60,6 +83,11 @@ defmodule NativeGossip.Topology.Reporter do
 
   defp expand({name, fields}, entry) when name in [:group_joined, :packets_refused] do
     [{name, Map.put(fields, :heartbeat_form, entry.heartbeat_form)}]
+  end
+
+  defp expand({:peer_unreachable, fields}, entry) do
+    probing? = entry.options.probe and Entry.uses_erlang?(entry)
+    [{:peer_unreachable, Map.put(fields, :probing, probing?)}]
   end
 
   defp expand({:peer_connected, fields}, entry) do

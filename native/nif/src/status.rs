@@ -36,6 +36,7 @@ pub(crate) fn status_map<'a>(env: Env<'a>, status: &Status) -> Term<'a> {
         readiness: readiness_map(env, &status.readiness),
         peers: named(env, status.census.states.iter().copied()),
         heard: status.census.heard,
+        unheard: status.census.unheard.iter().map(|node| atom(env, node.as_str())).collect::<Vec<_>>(),
         unconnected: status.census.unconnected,
         problems: problems.collect::<Vec<_>>(),
         faults: faults.collect::<Vec<_>>(),
