@@ -97,7 +97,7 @@ defmodule NativeGossip.MixProject do
   defp docs do
     guides =
       ~w(docs/installation.md docs/configuration.md docs/operations.md docs/upgrading.md) ++
-        ~w(docs/containers.md docs/phoenix.md docs/performance.md SECURITY.md)
+        ~w(docs/containers.md docs/phoenix.md docs/encryption.md docs/performance.md SECURITY.md)
 
     internals = ~w(docs/protocol.md ARCHITECTURE.md CONTRIBUTING.md)
 

@@ -81,7 +81,7 @@ defmodule NativeGossip.OtpTest do
   end
 
   @tag skip: if(:os.type() != {:unix, :linux}, do: "it reads /proc")
-  test "a look at a closing socket leaves it non-blocking, and nothing waits for it" do
+  test "a look at a closing socket leaves it non-blocking, and an abort ends it" do
     {:ok, listener} = :gen_tcp.listen(0, ip: @loopback, active: false)
     {:ok, number} = :inet.port(listener)
     {:ok, port} = :gen_tcp.connect(@loopback, number, active: false, high_watermark: 100_000_000)
@@ -94,9 +94,9 @@ defmodule NativeGossip.OtpTest do
     before = flags.()
 
     :ok = :gen_tcp.send(port, <<0::20_000_000*8>>)
-    Port.close(port)
+    Process.unlink(port)
+    Process.exit(port, :disconnect)
     assert Otp.open?(socket)
-    assert {:error, _closed} = :inet.getopts(port, [:keepalive])
     assert {:ok, <<_state>>} = Otp.raw_option(socket, {6, 11}, 1)
     assert flags.() == before
 

@@ -168,6 +168,9 @@ defmodule NativeGossip.Otp do
     {:tls_error, reason}
   end
 
+  # With a shared key, this is all that a client learns if the server has another one.
+  def setup_failure({:ssl_connect_failed, _, _, {:error, :closed}}), do: {:tls_closed, :closed}
+
   def setup_failure({_step, {:error, {:tls_alert, {_, text}}}}), do: {:tls_alert, text}
 
   # With TLS 1.3, a client only learns after the handshake that its certificate was rejected.
@@ -230,7 +233,7 @@ defmodule NativeGossip.Otp do
     links
   end
 
-  @doc "The socket of a connection, given its sender. Call it early: a closing port ignores all calls and signals."
+  @doc "The socket of a connection, given its sender. Call it early: a closing port may no longer answer."
   @spec socket(sender :: port | pid) :: socket | nil
   def socket(sender) do
     or_else(nil, fn ->

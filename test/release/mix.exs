@@ -6,10 +6,13 @@ defmodule Neighbour.MixProject do
       app: :neighbour,
       version: "0.1.0",
       elixir: "~> 1.14",
-      releases: [neighbour: [], bare: [include_erts: false]],
+      releases: [
+        neighbour: [rel_templates_path: System.get_env("REL", "rel")],
+        bare: [include_erts: false]
+      ],
       deps: [native_gossip: [path: "../.."]]
     ]
   end
 
-  def application, do: [mod: {Neighbour, []}, extra_applications: [:logger]]
+  def application, do: [mod: {Neighbour, []}, extra_applications: [:logger, :ssl]]
 end

@@ -13,6 +13,7 @@ defmodule NativeGossip.Test.Release do
 
   @doc """
   Makes the release of this name in `folder`; returns it. `neighbour` has Erlang in it, and `bare` has not.
+  Its templates and overlays are those in `rel` in that folder, if there are any.
   """
   @spec make(Path.t(), String.t()) :: Path.t()
   def make(folder, name \\ "neighbour") do
@@ -20,6 +21,7 @@ defmodule NativeGossip.Test.Release do
 
     environment = [
       {"MIX_ENV", "prod"},
+      {"REL", Path.join(folder, "rel")},
       {"MIX_BUILD_PATH", Path.join(folder, "build")},
       {"LIBCLUSTER_PATH", System.get_env("LIBCLUSTER_PATH", @stand_in)}
     ]
@@ -69,8 +71,9 @@ defmodule NativeGossip.Test.Release do
   @spec stop(Path.t(), environment) :: :ok
   def stop(release, environment), do: run!(program(release), ["stop"], env: environment)
 
-  # Beside it lies that of Windows.
-  defp program(release) do
+  @doc "The release's script. Beside it lies that of Windows."
+  @spec program(Path.t()) :: Path.t()
+  def program(release) do
     [program] =
       release
       |> Path.join("bin/*")

@@ -5,7 +5,7 @@ config :libcluster,
     loopback: [
       strategy: NativeGossip.Strategy,
       config: [
-        port: String.to_integer(System.fetch_env!("GOSSIP_PORT")),
+        port: String.to_integer(System.get_env("GOSSIP_PORT", "45892")),
         multicast_if: "127.0.0.1"
       ]
     ]

@@ -1,7 +1,8 @@
 defmodule Neighbour do
   @moduledoc """
   A project that uses native_gossip as its users do: as a dependency, in a release, with topologies
-  from `config/runtime.exs`. `test/packaging/release_test.exs` builds it and starts it.
+  from `config/runtime.exs`. `test/packaging/release_test.exs` builds it and starts it. With `GOSSIP_SECRET`,
+  it has the README's child instead.
 
   With `NAME_LATER` it gets that name after its start, as a program does that learns its address from elsewhere.
   """
@@ -9,10 +10,12 @@ defmodule Neighbour do
 
   @impl true
   def start(_type, _args) do
-    topologies = Application.fetch_env!(:libcluster, :topologies)
-    children = [{Cluster.Supervisor, [topologies]}] ++ later(System.get_env("NAME_LATER"))
+    children = [cluster(System.get_env("GOSSIP_SECRET")) | later(System.get_env("NAME_LATER"))]
     Supervisor.start_link(children, strategy: :one_for_one)
   end
+
+  defp cluster(nil), do: {Cluster.Supervisor, [Application.fetch_env!(:libcluster, :topologies)]}
+  defp cluster(secret), do: {NativeGossip, cluster: "my_app", secret: secret}
 
   defp later(nil), do: []
 
