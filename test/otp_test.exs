@@ -5,6 +5,8 @@ defmodule NativeGossip.OtpTest do
   """
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   import Bitwise
 
   alias NativeGossip.Dev.{Await, Beam, Epmd, Tls}

@@ -5,6 +5,8 @@ defmodule NativeGossip.UpgradeTest do
   """
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   alias NativeGossip.Dev.{Await, Beam, Encounters, Epmd, FreePort, Inside, Mesh}
   alias NativeGossip.{Events, Native}
   alias NativeGossip.Dev.Lan

@@ -2,6 +2,8 @@ defmodule NativeGossip.Status.AskTest do
   @moduledoc "Questions to topologies that run, stop meanwhile, or don't answer."
   use NativeGossip.Test.Judge
 
+  @moduletag :slow
+
   alias NativeGossip.Dev.{Await, Inside}
   alias NativeGossip.Test.Topology
   alias NativeGossip.Topology.{Directory, Entry}

@@ -4,6 +4,8 @@ defmodule NativeGossip.Probe.TlsTest do
   """
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   alias NativeGossip.Dev.{Beam, Epmd, Tls}
   alias NativeGossip.Probe
   alias NativeGossip.Test.Connecting

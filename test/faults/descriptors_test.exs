@@ -4,6 +4,8 @@ defmodule NativeGossip.Faults.DescriptorsTest do
   """
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   alias NativeGossip.{Doctor, Strategy}
   alias NativeGossip.Dev.{Beam, FreePort, Inside}
 

@@ -6,6 +6,8 @@ defmodule NativeGossip.Faults.KillsTest do
   """
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
   alias NativeGossip.Test.{Amount, Topology, Traffic}
   alias NativeGossip.Test.Faults.{Files, Holdings, Kills}

@@ -6,6 +6,8 @@ defmodule NativeGossip.Faults.OpensTest do
   """
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   alias NativeGossip.Strategy
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside, OsProcess}
   alias NativeGossip.Test.Amount

@@ -10,6 +10,8 @@ defmodule NativeGossip.Faults.PanicTest do
   """
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
   alias NativeGossip.Test.{Amount, ReferencePeer, Rust, Topology, Traffic}
   alias NativeGossip.Test.Faults.Holdings

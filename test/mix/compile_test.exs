@@ -2,6 +2,8 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
   # It changes the environment and the working directory.
   use ExUnit.Case, async: false
 
+  @moduletag :slow
+
   alias Mix.NativeGossip.Library
   alias Mix.Tasks.Compile.NativeGossip
 

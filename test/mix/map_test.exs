@@ -5,6 +5,8 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
   """
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   alias NativeGossip.ClusterMap
   alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, Mesh}
   alias NativeGossip.Test.Build

@@ -1,6 +1,8 @@
 defmodule NativeGossip.PackageTest do
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   @moduletag :tmp_dir
 
   defp package(arguments, env \\ []),

@@ -4,6 +4,8 @@ defmodule NativeGossip.ReleaseTest do
   """
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   alias NativeGossip.Dev.{Await, Epmd, FreePort, OsProcess}
   alias NativeGossip.Test.{Release, Requirement}
 

@@ -11,6 +11,8 @@ defmodule NativeGossip.GlobalGuardTest.Case do
       import NativeGossip.Test.Global
 
       alias NativeGossip.Dev.{Await, Beam, Lan}
+
+      @moduletag :slow
     end
   end
 

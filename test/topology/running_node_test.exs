@@ -2,6 +2,8 @@ defmodule NativeGossip.RunningNodeTest do
   @moduledoc "What happens to a node while a strategy runs in it: its code is replaced, and its name comes and goes."
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   import NativeGossip.Dev.Lan, only: [lines: 2]
 
   alias NativeGossip.{Native, Strategy}

@@ -192,7 +192,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "Check that the node isn't frozen or cut off and that its strategy runs, then the firewalls and the switch (IGMP snooping needs a querier)"},
     {:global_stuck, :warning,
      "{node} is connected, but `global` hasn't exchanged names with it, so a singleton may run twice",
-     "Disconnect it once with Node.disconnect/1. If this comes back, look for a frozen node, " <>
+     "Disconnect it once with Node.disconnect/1. If this comes back, look for a node that is frozen or cut off, " <>
        "and for a function that hangs while it resolves a name conflict"},
     {:not_asked, :warning, "{asker} isn't connected to {others}, although other nodes see them",
      "Draw the map from one of those nodes too"},
