@@ -3,6 +3,8 @@ defmodule NativeGossip.Test.Global do
 
   alias NativeGossip.Dev.{Await, Beam, Epmd}
 
+  @type resolve :: (name :: term, pid, pid -> pid | :none)
+
   @doc "Starts a node without a topology."
   @spec start(Epmd.t(), String.t(), args :: [String.t()]) :: Beam.t()
   def start(epmd, name, args \\ []) do
@@ -14,13 +16,13 @@ defmodule NativeGossip.Test.Global do
   def connect(from, to), do: true = Beam.call(from, Node, :connect, [to.name])
 
   @doc "Registers a new process of the node under a global name."
-  @spec register(Beam.t(), name :: term, resolve :: function) :: :yes | :no
+  @spec register(Beam.t(), name :: term, resolve) :: :yes | :no
   def register(beam, name, resolve \\ &:global.random_exit_name/3) do
     Beam.call(beam, __MODULE__, :register_here, [name, resolve])
   end
 
   @doc false
-  @spec register_here(term, function) :: :yes | :no
+  @spec register_here(term, resolve) :: :yes | :no
   def register_here(name, resolve) do
     :global.register_name(name, spawn(Process, :sleep, [:infinity]), resolve)
   end
