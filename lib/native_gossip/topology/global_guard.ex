@@ -49,13 +49,7 @@ defmodule NativeGossip.Topology.GlobalGuard do
 
   @impl true
   def handle_info({:nodeup, node}, state) do
-    # Other versions read this message, so keep its format.
-    greeting = {:guarding, node()}
-
-    _ =
-      if Directory.all() != [],
-        do: Process.send({__MODULE__, node}, greeting, [:noconnect, :nosuspend])
-
+    if Directory.all() != [], do: greet(node)
     {:noreply, wake(state)}
   end
 
@@ -77,6 +71,12 @@ defmodule NativeGossip.Topology.GlobalGuard do
   end
 
   def handle_info(_stray, state), do: {:noreply, state}
+
+  # Other versions read this message, so keep its format.
+  defp greet(node) do
+    _sent = Process.send({__MODULE__, node}, {:guarding, node()}, [:noconnect, :nosuspend])
+    :ok
+  end
 
   defp wake(state) do
     if state.looks_left == 0, do: schedule_look()

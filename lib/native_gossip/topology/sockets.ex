@@ -36,8 +36,9 @@ defmodule NativeGossip.Topology.Sockets do
 
   @doc "Says that a connection is dead and about to be cut. If it ends within a second, its socket gets no more time."
   @spec expect_cut(Entry.t(), sender :: port | pid) :: :ok
-  def expect_cut(entry, sender),
-    do: GenServer.cast(Entry.process(entry, :sockets), {:cut, sender})
+  def expect_cut(entry, sender) do
+    GenServer.cast(Entry.process(entry, :sockets), {:cut, sender})
+  end
 
   @impl true
   def init(entry) do
