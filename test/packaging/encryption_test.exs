@@ -2,7 +2,7 @@ defmodule NativeGossip.EncryptionTest do
   @moduledoc "The recipe of `docs/encryption.md`, as it stands there, in a release on several hosts."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Lan, OsProcess}
+  alias NativeGossip.Dev.{Await, Beam, Lan, OsProcess, Patience}
   alias NativeGossip.Dev.Network.Host
   alias NativeGossip.Test.{Capture, Release}
 
@@ -59,8 +59,18 @@ defmodule NativeGossip.EncryptionTest do
   end
 
   defp output(port) do
-    {:messages, messages} = Process.info(self(), :messages)
-    for {^port, {:data, text}} <- messages, into: "", do: text
+    receive do
+      {^port, {:data, text}} -> text <> output(port)
+    after
+      0 -> ""
+    end
+  end
+
+  defp await_output(port, text, seen \\ "") do
+    unless seen =~ text do
+      assert_receive {^port, {:data, more}}, Patience.ms(120_000), "no #{text} in: #{seen}"
+      await_output(port, text, seen <> more)
+    end
   end
 
   test "two hosts connect, rpc and remote work, and a capture shows no message", context do
@@ -80,9 +90,9 @@ defmodule NativeGossip.EncryptionTest do
 
     # A remote shell needs a terminal.
     shell = open(one, @key, ["script", "-qc", "'#{context.program}' remote", "/dev/null"])
-    Await.until("it prompts", fn -> output(shell) end, &(&1 =~ "iex(app@room1)"))
+    await_output(shell, "iex(app@room1)")
     Port.command(shell, "Node.list()\n")
-    Await.until("it answers", fn -> output(shell) end, &(&1 =~ ":app@room2"))
+    await_output(shell, ":app@room2")
   end
 
   test "another key and a node without TLS are refused, and no log shows a key", context do
