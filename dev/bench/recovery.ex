@@ -106,6 +106,13 @@ defmodule NativeGossip.Bench.Recovery do
     {took, elem(restart(cluster), 1)}
   end
 
+  # Usually no connection changes, so this times calls. If TCP pauses for too long, the ticks end a connection after all.
+  defp recover(%{event: :outage, beams: beams} = cluster, since) do
+    _answers = Beam.call_all(beams, Inside, :answering, [@longest_ms], :infinity)
+    answered_at = Encounters.now()
+    {max(answered_at, whole_at(beams)) - since, cluster}
+  end
+
   defp recover(cluster, since), do: {max(whole_at(cluster.beams) - since, 0), cluster}
 
   # Each event hits the first host. It returns the moment from which the cluster could be whole.

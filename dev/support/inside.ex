@@ -66,10 +66,10 @@ defmodule NativeGossip.Dev.Inside do
   @spec keep([atom], map, map, nil) :: term
   def keep(_event, measurements, _metadata, nil), do: Process.put(:gauges, measurements)
 
-  @doc "The connected nodes that answer within 300 ms."
-  @spec answering :: [node]
-  def answering,
-    do: for({:ok, node} <- :erpc.multicall(Node.list(), :erlang, :node, [], 300), do: node)
+  @doc "The connected nodes that answer in time."
+  @spec answering(timeout) :: [node]
+  def answering(timeout \\ 300),
+    do: for({:ok, node} <- :erpc.multicall(Node.list(), :erlang, :node, [], timeout), do: node)
 
   @spec stop_cluster :: :ok
   def stop_cluster, do: Supervisor.stop(__MODULE__)
