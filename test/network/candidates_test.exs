@@ -34,6 +34,13 @@ defmodule NativeGossip.Network.CandidatesTest do
     Beam.call(beam, NativeGossip.Topology.Distribution, :remote_address, [peer.name])
   end
 
+  defp accepted_connections(beam) do
+    [names, values] =
+      for "Tcp:" <> line <- File.stream!("/proc/#{beam.os_pid}/net/snmp"), do: String.split(line)
+
+    names |> Enum.zip(values) |> Map.new() |> Map.fetch!("PassiveOpens") |> String.to_integer()
+  end
+
   # The name leads into a VPN, and the heartbeats come from the LAN.
   defp start_with_vpn(context) do
     Namespace.ip(context.here.enter, ["route add 10.99.0.2 dev eth0"])
@@ -127,6 +134,18 @@ defmodule NativeGossip.Network.CandidatesTest do
     """
 
     assert {true, _binding} = Beam.call(one, Code, :eval_string, [slow_dial])
+  end
+
+  test "a name that doesn't exist leaves one address, which is dialled without a check",
+       context do
+    only_listens = [connect: {:erlang, :is_atom, []}]
+    [one, other] = for host <- [context.here, context.there], do: start(host, [], only_listens)
+    Beam.call(one, :inet_db, :set_lookup, [[:file]])
+    Await.until("it is heard", fn -> Lan.status(one).counters.accepted end, &(&1 > 2))
+
+    before = accepted_connections(other)
+    assert Beam.call(one, Node, :connect, [other.name])
+    assert accepted_connections(other) == before + 1
   end
 
   test "behind NAT, a peer is dialled at the seed that it is heard from", context do
