@@ -239,6 +239,9 @@ defmodule NativeGossip.OtpTest do
 
     Global.await_sync([a, b])
     assert Global.owner(a, :singleton) == b.name
+
+    assert {otp(a, :global_names, [a.name]), otp(a, :global_names, [b.name])} ==
+             {[], [:singleton]}
   end
 
   test "global shows which nodes hold its lock for an exchange", context do

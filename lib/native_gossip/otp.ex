@@ -45,6 +45,9 @@ defmodule NativeGossip.Otp do
   # The version of `global`'s protocol that `global_view/1` and `restart_exchange/3` were written for.
   @global_protocol 8
 
+  # `global` loses all names of a node at once, so a few are enough to show that.
+  @some_names 16
+
   # How long to wait for net_kernel to note a new connection: a second at most.
   @settle_tries 200
   @settle_pause 5
@@ -338,6 +341,17 @@ defmodule NativeGossip.Otp do
         # A lock for an exchange is requested by a pair of processes, one on each node.
         lockers: for({:global, [_, _] = pair, _} <- locks, pid <- pair, do: node(pid))
       }
+    end)
+  end
+
+  @doc "Some of the global names of a node's own processes. There is no timeout."
+  @spec global_names(node) :: [term]
+  def global_names(node) do
+    own = [{:"$1", [{:==, {:node, {:element, 2, :"$1"}}, node}], [{:element, 1, :"$1"}]}]
+
+    or_else([], fn ->
+      {names, _more} = :erpc.call(node, :ets, :select, [:global_names, own, @some_names])
+      names
     end)
   end
 

@@ -53,6 +53,29 @@ defmodule NativeGossip.Test.Global do
     :ok
   end
 
+  @doc "Makes a node's `global` know another one without its names, as a late introduction by a third node does."
+  @spec drop_names(Beam.t(), Beam.t()) :: :ok
+  def drop_names(beam, other) do
+    :ok = forget(beam, other)
+
+    for request <- [
+          {:new_nodes, other.name, [], [], [{other.name, 8}], []},
+          {:in_sync, other.name, true}
+        ] do
+      :ok = Beam.call(beam, GenServer, :cast, [:global_name_server, request])
+    end
+
+    :ok = Beam.call(beam, :global, :sync, [])
+  end
+
+  @doc "Registers and unregisters a name, again and again."
+  @spec flicker(name :: term) :: no_return
+  def flicker(name) do
+    _yes_or_no = :global.register_name(name, self())
+    _ = :global.unregister_name(name)
+    flicker(name)
+  end
+
   @doc "Takes a lock on all nodes, until `release/1`. With `:global`, it is the one that exchanges and registrations need."
   @spec lock(Beam.t(), resource :: term) :: :ok
   def lock(beam, resource \\ :global) do

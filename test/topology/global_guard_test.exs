@@ -99,6 +99,43 @@ defmodule NativeGossip.GlobalGuardTest.Repairs do
   end
 end
 
+defmodule NativeGossip.GlobalGuardTest.Names do
+  use NativeGossip.GlobalGuardTest.Case, async: true
+
+  for guarded <- [[:owner, :other], [:owner], [:other]] do
+    test "a node that is done but lacks a name gets it, with a guard on #{inspect(guarded)}", %{
+      epmd: epmd
+    } do
+      [owner, other] = beams = for name <- ~w(a b), do: start(epmd, name)
+      for {role, beam} <- [owner: owner, other: other], role in unquote(guarded), do: guard(beam)
+      :yes = register(owner, :singleton)
+
+      for beam <- beams,
+          do: :ok = Beam.call(beam, :sys, :suspend, [NativeGossip.Topology.GlobalGuard])
+
+      connect(owner, other)
+      await_sync(beams)
+      drop_names(other, owner)
+      assert owner(other, :singleton) == nil
+
+      for beam <- beams,
+          do: :ok = Beam.call(beam, :sys, :resume, [NativeGossip.Topology.GlobalGuard])
+
+      assert await_owner(beams, :singleton) == [owner.name]
+    end
+  end
+
+  test "a name that comes and goes is left alone", %{epmd: epmd} do
+    [a, b] = beams = [guard(start(epmd, "a")), start(epmd, "b")]
+    connect(a, b)
+    await_sync(beams)
+    Beam.call(a, Kernel, :spawn, [NativeGossip.Test.Global, :flicker, [:job]])
+
+    Await.until("it has looked five times", fn -> state(a).looks_left end, &(&1 <= 10))
+    assert repairs([a]) == 0
+  end
+end
+
 defmodule NativeGossip.GlobalGuardTest.Stuck do
   use NativeGossip.GlobalGuardTest.Case, async: true
 
@@ -168,6 +205,7 @@ defmodule NativeGossip.GlobalGuardTest.Rests do
   test "two nodes with a guard send each other nothing once they are done", %{epmd: epmd} do
     no_ticks = ~w(-kernel net_ticktime 3600)
     [a, b] = beams = for name <- ~w(a b), do: guard(start(epmd, name, no_ticks))
+    :yes = register(a, :singleton)
     connect(a, b)
     await_sync(beams)
 

@@ -1,11 +1,13 @@
 defmodule NativeGossip.Topology.GlobalGuard do
   @moduledoc false
-  # `global` can lose track of a connected node, if one of its own dials fails just as the other node's succeeds. Nothing in
-  # Erlang retries, so the two lack each other's names for good. This process makes them exchange names again, over the
-  # connection that they have. There is one in each VM, and it only acts while a topology runs.
+  # `global` can lose track of a connected node, if one of its own dials fails just as the other node's succeeds, or if a
+  # third node introduces the two just after they lost each other. Nothing in Erlang retries, so one lacks the other's names
+  # for good. This process makes them exchange names again, over the connection that they have. There is one in each VM, and
+  # it only acts while a topology runs.
 
   use GenServer
 
+  alias NativeGossip.Otp
   alias NativeGossip.Topology.{Directory, Event, NameExchange}
 
   @tick_ms 2_000
@@ -25,8 +27,9 @@ defmodule NativeGossip.Topology.GlobalGuard do
   # `pairs` has the peers whose exchange wasn't done at the last look. `same` counts the looks in a row that saw its `progress`.
   @new_pair %{looks: 0, repairs: 0, progress: nil, same: 0}
 
-  # `guarded` has the peers that watch their own end. Once we are done with them, they get no questions.
-  defstruct looks_left: 0, pairs: %{}, guarded: MapSet.new()
+  # `guarded` has the peers that watch their own end, and `confirmed` those that were seen to be done. A packet makes a closed
+  # socket drop its last messages, so a guarded peer gets no questions, except to confirm that it has this node's names.
+  defstruct looks_left: 0, pairs: %{}, guarded: MapSet.new(), confirmed: MapSet.new()
 
   @spec start_link(term) :: GenServer.on_start()
   def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
@@ -59,15 +62,21 @@ defmodule NativeGossip.Topology.GlobalGuard do
 
   def handle_info({:nodedown, node}, state) do
     :ets.delete(__MODULE__, node)
-    guarded = MapSet.delete(state.guarded, node)
-    {:noreply, wake(%{state | pairs: Map.delete(state.pairs, node), guarded: guarded})}
+
+    {:noreply,
+     wake(%{
+       state
+       | pairs: Map.delete(state.pairs, node),
+         guarded: MapSet.delete(state.guarded, node),
+         confirmed: MapSet.delete(state.confirmed, node)
+     })}
   end
 
   def handle_info(:look, state) do
-    pairs = look(state, Directory.all())
-    looks_left = if pairs == %{}, do: state.looks_left - 1, else: @quiet_looks
+    state = look(state, Directory.all())
+    looks_left = if state.pairs == %{}, do: state.looks_left - 1, else: @quiet_looks
     if looks_left > 0, do: schedule_look()
-    {:noreply, %{state | pairs: pairs, looks_left: looks_left}}
+    {:noreply, %{state | looks_left: looks_left}}
   end
 
   def handle_info(_stray, state), do: {:noreply, state}
@@ -88,26 +97,34 @@ defmodule NativeGossip.Topology.GlobalGuard do
     :ok
   end
 
-  defp look(_state, [] = _topologies), do: publish(%{}, nil)
+  defp look(state, [] = _topologies), do: %{state | pairs: publish(%{}, nil)}
 
   # The events are about the whole VM, so only the first topology emits them.
   defp look(state, [%{topology: topology} | _]) do
+    seen = for peer <- suspects(state), do: {peer, NameExchange.progress(peer)}
+    confirmed = for {peer, :done} <- seen, into: state.confirmed, do: peer
+
     pairs =
-      for peer <- suspects(state),
-          progress <- [NameExchange.progress(peer)],
-          progress != :done,
-          into: %{} do
+      for {peer, progress} <- seen, progress not in [:done, :unconfirmed], into: %{} do
         {peer, note(Map.get(state.pairs, peer, @new_pair), progress)}
       end
 
-    pairs |> repair_one(topology) |> publish(topology)
+    %{state | pairs: pairs |> repair_one(topology) |> publish(topology), confirmed: confirmed}
   end
 
   defp suspects(state) do
     %{working: working, forgotten: forgotten} = NameExchange.pending()
-    unsure = Enum.filter(Node.list(), &(&1 in working or &1 not in state.guarded))
+    trusted = trusted(state)
+    unsure = Enum.filter(Node.list(), &(&1 in working or &1 not in trusted))
     watched = Enum.filter(unsure, &is_map_key(state.pairs, &1))
     Enum.uniq(forgotten ++ watched ++ Enum.take_random(unsure, @sample))
+  end
+
+  defp trusted(state) do
+    case Otp.global_names(node()) do
+      [] -> state.guarded
+      _names -> MapSet.intersection(state.guarded, state.confirmed)
+    end
   end
 
   defp note(pair, progress) do

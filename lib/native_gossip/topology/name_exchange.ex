@@ -9,11 +9,18 @@ defmodule NativeGossip.Topology.NameExchange do
   @typedoc """
     * `:done`: both ends have the other's names, or one of them isn't meant to
     * `:working`: the exchange is under way, however slowly
-    * `:stalled`: one end is neither done nor working on it. This has what this node and the peer think of each other
+    * `:unconfirmed`: this end is done, and the peer doesn't answer
+    * `:stalled`: one end has forgotten the other, or is done but lacks a name. This has what this node and the peer think
+      of each other
   """
-  @type progress :: :done | :working | {:stalled, here :: opinion, there :: opinion}
+  @type progress ::
+          :done | :working | :unconfirmed | {:stalled, here :: opinion, there :: opinion}
 
-  @type opinion :: %{state: :done | :working | :forgotten, connection: integer | nil}
+  @type opinion :: %{
+          state: :done | :working | :forgotten,
+          lacks: [term],
+          connection: integer | nil
+        }
 
   # In ms.
   @poll_ms 10
@@ -71,13 +78,13 @@ defmodule NativeGossip.Topology.NameExchange do
   end
 
   defp judge(_peer, _here, nil), do: :done
-  defp judge(peer, here, :busy), do: if(peer in here.done, do: :done, else: :working)
+  defp judge(peer, here, :busy), do: if(peer in here.done, do: :unconfirmed, else: :working)
 
   defp judge(peer, here, there) do
     {ours, theirs} = {opinion(here, peer), opinion(there, node())}
 
     cond do
-      ours.state == :done and theirs.state == :done -> :done
+      ours.state == :done and theirs.state == :done -> compare_names(peer, ours, theirs)
       ours.state != :forgotten and theirs.state != :forgotten -> :working
       # An exchange between other nodes may be about to introduce these two.
       Enum.any?(here.lockers ++ there.lockers, &(&1 not in [node(), peer])) -> :working
@@ -93,7 +100,29 @@ defmodule NativeGossip.Topology.NameExchange do
         true -> :forgotten
       end
 
-    %{state: state, connection: view.connections[node]}
+    %{state: state, lacks: [], connection: view.connections[node]}
+  end
+
+  # A third node may introduce a peer whose names `global` has just dropped. It then counts as done without them.
+  defp compare_names(peer, ours, theirs) do
+    case Deadline.within(@call_timeout, fn -> {lacking(node(), peer), lacking(peer, node())} end) do
+      {:error, _timeout} -> :unconfirmed
+      {[], []} -> :done
+      {here, there} -> {:stalled, %{ours | lacks: here}, %{theirs | lacks: there}}
+    end
+  end
+
+  # One name that `owner` has and `node` lacks, if there is any. The owner is asked again, since it may have just given it up.
+  defp lacking(node, owner) do
+    missing = unknown(Otp.global_names(owner), node)
+    Enum.take(missing -- unknown(missing, owner), 1)
+  end
+
+  defp unknown([], _node), do: []
+
+  defp unknown(names, node) do
+    pids = :erpc.call(node, :lists, :map, [&:global.whereis_name/1, names])
+    for {name, :undefined} <- Enum.zip(names, pids), do: name
   end
 
   @doc "Starts a stalled exchange again. For about a second, the two lack each other's names, and they lose their locks on each other."
