@@ -34,6 +34,16 @@ defmodule NativeGossip.Network.CandidatesTest do
     Beam.call(beam, NativeGossip.Topology.Distribution, :remote_address, [peer.name])
   end
 
+  # An attempt that is under way may be past its first address.
+  defp between_attempts(beam, peer, function) do
+    :ok = Beam.call(beam, :sys, :suspend, [:net_kernel])
+    owner = Beam.call(beam, NativeGossip.Otp, :owner, [peer.name])
+    dialling? = fn -> owner != nil and Beam.call(beam, Process, :alive?, [owner]) end
+    Await.until("no attempt is under way", dialling?, &not/1)
+    function.()
+    :ok = Beam.call(beam, :sys, :resume, [:net_kernel])
+  end
+
   defp accepted_connections(beam) do
     [names, values] =
       for "Tcp:" <> line <- File.stream!("/proc/#{beam.os_pid}/net/snmp"), do: String.split(line)
@@ -75,7 +85,7 @@ defmodule NativeGossip.Network.CandidatesTest do
     other = start(context.there)
     Await.until("several have failed", fn -> Lan.status(one).counters.announced end, &(&1 >= 3))
 
-    Filter.clear(context.there)
+    between_attempts(one, other, fn -> Filter.clear(context.there) end)
     Mesh.await([one, other])
     assert dialled(one, other) == {10, 99, 0, 2}
     logged? = &(&1 =~ "connected to :app@room2 at 10.99.0.2")
