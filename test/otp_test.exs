@@ -12,7 +12,8 @@ defmodule NativeGossip.OtpTest do
   alias NativeGossip.Dev.{Await, Beam, Epmd, Tls}
   alias NativeGossip.Otp
   alias NativeGossip.Test.{CrossedDials, Global}
-  alias NativeGossip.Topology.{Deadline, NameExchange}
+  alias NativeGossip.Repair.NameExchange
+  alias NativeGossip.Topology.Deadline
 
   @loopback {127, 0, 0, 1}
 

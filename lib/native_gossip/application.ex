@@ -3,7 +3,8 @@ defmodule NativeGossip.Application do
   use Application
 
   alias NativeGossip.Telemetry
-  alias NativeGossip.Topology.{GlobalGuard, LogFilter}
+  alias NativeGossip.Repair.GlobalGuard
+  alias NativeGossip.Topology.LogFilter
 
   @impl true
   def start(_type, _args) do

@@ -15,7 +15,8 @@ defmodule NativeGossip.Epmd do
 
   alias NativeGossip.Options.Address
   alias NativeGossip.Otp
-  alias NativeGossip.Topology.{Dialler, Directory}
+  alias NativeGossip.Resolve.Dialler
+  alias NativeGossip.Topology.Directory
 
   # The version of the distribution protocol, since OTP 23.
   @version 6

@@ -5,7 +5,8 @@ defmodule NativeGossip.Network.RetryCapTest do
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Namespace, Network}
   alias NativeGossip.Dev.Network.Interface
   alias NativeGossip.Test.Load
-  alias NativeGossip.Topology.{Distribution, RetryCap, TcpInfo}
+  alias NativeGossip.Repair.{RetryCap, TcpInfo}
+  alias NativeGossip.Topology.Distribution
 
   @untouched {0, 120_000}
 

@@ -1,7 +1,7 @@
-defmodule NativeGossip.Topology.LivenessTest do
+defmodule NativeGossip.Repair.LivenessTest do
   use ExUnit.Case, async: true
 
-  alias NativeGossip.Topology.Liveness
+  alias NativeGossip.Repair.Liveness
 
   @idle %Liveness{owner: :one, received: 7, sent: 100, queued: 0, heard_ms: nil}
 

@@ -1,7 +1,7 @@
-defmodule NativeGossip.Topology.RouteTest do
+defmodule NativeGossip.Resolve.RouteTest do
   use ExUnit.Case, async: true
 
-  alias NativeGossip.Topology.Route
+  alias NativeGossip.Resolve.Route
 
   @vpn {10, 8, 0, 6}
   @lan {10, 0, 0, 6}
@@ -30,12 +30,5 @@ defmodule NativeGossip.Topology.RouteTest do
     assert Route.demote(candidates, @vpn, failed) == Enum.reverse(candidates)
     assert Route.demote(candidates, nil, failed) == candidates
     assert Route.demote(candidates, @vpn, @place) == candidates
-  end
-
-  test "a peer is heard at its source and at its proven addresses" do
-    assert Route.heard_at?(%{@place | addresses: []}, @lan)
-    assert Route.heard_at?(@place, @ipv6)
-    refute Route.heard_at?(@place, @vpn)
-    refute Route.heard_at?(%{@place | source: nil}, nil)
   end
 end

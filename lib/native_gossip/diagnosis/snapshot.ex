@@ -4,7 +4,8 @@ defmodule NativeGossip.Diagnosis.Snapshot do
 
   alias NativeGossip.{Native, Peer, Status}
   alias NativeGossip.Diagnosis.{Causes, Rules}
-  alias NativeGossip.Topology.{Entry, Event, GlobalGuard, Loop, NodeWatch}
+  alias NativeGossip.Repair.GlobalGuard
+  alias NativeGossip.Topology.{Entry, Event, Loop, NodeWatch}
 
   @typedoc "`peers` is empty unless asked for."
   @type t :: %{

@@ -6,7 +6,8 @@ defmodule NativeGossip.Diagnosis.Steps do
 
   alias NativeGossip.Diagnosis.{Dialling, Evidence, Handshake, PortLookup}
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Deadline, Dialler, Directory, Distribution, Route}
+  alias NativeGossip.Resolve.{Dialler, Route}
+  alias NativeGossip.Topology.{Deadline, Directory, Distribution}
 
   # In ms. For the question whether a name has an address of the other family.
   @second_lookup_timeout 1_000

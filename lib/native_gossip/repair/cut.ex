@@ -1,8 +1,9 @@
-defmodule NativeGossip.Topology.Cut do
+defmodule NativeGossip.Repair.Cut do
   @moduledoc false
   # A *cut* ends a dead connection that Erlang still lists. It calls the topology's `disconnect`, which may refuse.
 
-  alias NativeGossip.Topology.{Distribution, Entry, LogFilter, Sockets}
+  alias NativeGossip.Repair.Sockets
+  alias NativeGossip.Topology.{Distribution, Entry, LogFilter}
 
   @type reason :: :down_after | :new_address
 

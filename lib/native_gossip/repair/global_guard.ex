@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.GlobalGuard do
+defmodule NativeGossip.Repair.GlobalGuard do
   @moduledoc false
   # `global` can lose track of a connected node, if one of its own dials fails just as the other node's succeeds, or if a
   # third node introduces the two just after they lost each other. Nothing in Erlang retries, so one lacks the other's names
@@ -8,7 +8,11 @@ defmodule NativeGossip.Topology.GlobalGuard do
   use GenServer
 
   alias NativeGossip.Otp
-  alias NativeGossip.Topology.{Directory, Event, NameExchange}
+  alias NativeGossip.Repair.NameExchange
+  alias NativeGossip.Topology.{Directory, Event}
+
+  # Nodes of all versions send to this name.
+  @name NativeGossip.Topology.GlobalGuard
 
   @tick_ms 2_000
 
@@ -32,7 +36,7 @@ defmodule NativeGossip.Topology.GlobalGuard do
   defstruct looks_left: 0, pairs: %{}, guarded: MapSet.new(), confirmed: MapSet.new()
 
   @spec start_link(term) :: GenServer.on_start()
-  def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
+  def start_link(_), do: GenServer.start_link(__MODULE__, [], name: @name)
 
   @doc "The warnings that currently apply. This doesn't wait for the guard."
   @spec warnings() :: [Event.t()]
@@ -83,7 +87,7 @@ defmodule NativeGossip.Topology.GlobalGuard do
 
   # Other versions read this message, so keep its format.
   defp greet(node) do
-    _sent = Process.send({__MODULE__, node}, {:guarding, node()}, [:noconnect, :nosuspend])
+    _sent = Process.send({@name, node}, {:guarding, node()}, [:noconnect, :nosuspend])
     :ok
   end
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.Liveness do
+defmodule NativeGossip.Repair.Liveness do
   @moduledoc false
   # Judges a connection for the option `down_after`, from two samples of it. `Watchdog` takes them.
 

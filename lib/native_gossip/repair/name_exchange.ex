@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.NameExchange do
+defmodule NativeGossip.Repair.NameExchange do
   @moduledoc false
   # When two nodes connect, `global` on both takes a lock, and they *exchange* their names. Until then, each may register a
   # name that the other one has. This module tells how far that has come, and can start it again.

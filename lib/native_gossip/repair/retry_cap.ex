@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.RetryCap do
+defmodule NativeGossip.Repair.RetryCap do
   @moduledoc false
   # TCP doubles its pause with each retransmission. So after an outage, a connection can stay silent for as long again.
   # Since Linux 6.15, a socket's pause can be capped.
@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.RetryCap do
   # A socket only has the cap while it retransmits, because Linux gives up sooner on a capped socket that *probes*, as one
   # does without a route or with a frozen peer: after 15 s, and after a second if it is closed and still has data to send.
 
-  alias NativeGossip.Topology.TcpInfo
+  alias NativeGossip.Repair.TcpInfo
 
   @tcp 6
   @user_timeout 18

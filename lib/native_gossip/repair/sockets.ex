@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.Sockets do
+defmodule NativeGossip.Repair.Sockets do
   @moduledoc false
   # Looks after the sockets of this node's connections, so that nothing waits for one longer than it has to.
   #
@@ -13,7 +13,8 @@ defmodule NativeGossip.Topology.Sockets do
   use GenServer
 
   alias NativeGossip.Otp
-  alias NativeGossip.Topology.{Distribution, Entry, RetryCap, TcpInfo}
+  alias NativeGossip.Repair.{RetryCap, TcpInfo}
+  alias NativeGossip.Topology.{Distribution, Entry}
 
   # All times are in ms. The first pauses of TCP are short, so the cap may come this late.
   @cap_tick 2_000

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.TcpInfo do
+defmodule NativeGossip.Repair.TcpInfo do
   @moduledoc false
   # What Linux says about a TCP socket (`TCP_INFO`), and whether its data still moves.
 

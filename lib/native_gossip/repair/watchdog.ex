@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.Watchdog do
+defmodule NativeGossip.Repair.Watchdog do
   @moduledoc false
   # Finds connections that Erlang still lists although they are dead: those that use an address which this host has
   # replaced, those to a host that has rebooted, and with `down_after`, those without a sign of life.
@@ -6,7 +6,8 @@ defmodule NativeGossip.Topology.Watchdog do
   use GenServer
 
   alias NativeGossip.{Native, Otp}
-  alias NativeGossip.Topology.{Cut, Distribution, Entry, Liveness, Loop, Route}
+  alias NativeGossip.Repair.{Cut, Liveness}
+  alias NativeGossip.Topology.{Distribution, Entry, Loop}
 
   @tick_ms 250
 
@@ -116,8 +117,7 @@ defmodule NativeGossip.Topology.Watchdog do
 
   # A heartbeat says nothing about a connection over another network, so it only counts from the connection's address.
   defp same_network?(entry, node, %{peer: {address, _port}}) do
-    place = Native.place(entry.native, Atom.to_string(node))
-    Route.heard_at?(place, address)
+    address in Entry.sources(entry, Atom.to_string(node))
   end
 
   defp same_network?(_entry, _node, %{peer: nil}), do: false

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.Dialler do
+defmodule NativeGossip.Resolve.Dialler do
   @moduledoc false
   # Finds the address and the port at which Erlang dials a node. It runs in the process that sets up the connection.
   #
@@ -10,7 +10,8 @@ defmodule NativeGossip.Topology.Dialler do
 
   alias NativeGossip.{Native, Otp}
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Deadline, Directory, Distribution, Entry, Hearsay, Route}
+  alias NativeGossip.Resolve.{Hearsay, Route}
+  alias NativeGossip.Topology.{Deadline, Directory, Distribution, Entry}
 
   @enforce_keys [:name, :host, :family]
   defstruct @enforce_keys

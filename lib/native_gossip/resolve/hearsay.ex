@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.Hearsay do
+defmodule NativeGossip.Resolve.Hearsay do
   @moduledoc false
   # Connected nodes tell each other the addresses and the port of a node. With one common seed, most nodes never get each
   # other's heartbeats, so they have to ask.
@@ -24,7 +24,7 @@ defmodule NativeGossip.Topology.Hearsay do
   end
 
   defp ask_peer(peer, node, try_place) do
-    case :rpc.call(peer, __MODULE__, :tell, [node]) do
+    case :rpc.call(peer, NativeGossip.Topology.Hearsay, :tell, [node]) do
       {addresses, port} when is_list(addresses) -> try_place.(place(peer, addresses, port))
       _unknown_or_without_this_module -> {:error, :unknown}
     end
@@ -44,7 +44,7 @@ defmodule NativeGossip.Topology.Hearsay do
 
   @doc """
   Returns the addresses of a node and its port, which is 0 if it is unknown. Returns nil if the node is neither heard nor
-  connected. Other versions call this, so keep its name and its format.
+  connected. Other versions read this, so keep its format.
   """
   @spec tell(node :: String.t()) :: {[:inet.ip_address()], :inet.port_number()} | nil
   def tell(name) do
@@ -80,4 +80,12 @@ defmodule NativeGossip.Topology.Hearsay do
       _unknown -> 0
     end
   end
+end
+
+defmodule NativeGossip.Topology.Hearsay do
+  @moduledoc false
+  # The name by which nodes of all versions call each other.
+
+  @spec tell(node :: String.t()) :: {[:inet.ip_address()], :inet.port_number()} | nil
+  defdelegate tell(name), to: NativeGossip.Resolve.Hearsay
 end

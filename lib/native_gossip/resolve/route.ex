@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.Route do
+defmodule NativeGossip.Resolve.Route do
   @moduledoc false
   # Decides where a node is dialled, and in which order. `Dialler` carries that out.
 
@@ -48,10 +48,4 @@ defmodule NativeGossip.Topology.Route do
   end
 
   def demote(candidates, _accepted, %{unreachable: false}), do: candidates
-
-  @doc "Whether heartbeats come from this address."
-  @spec heard_at?(Native.place() | nil, :inet.ip_address() | nil) :: boolean
-  def heard_at?(nil, _address), do: false
-  def heard_at?(_place, nil), do: false
-  def heard_at?(place, address), do: address == place.source or address in place.addresses
 end

@@ -3,8 +3,8 @@ defmodule NativeGossip.Topology.Connections do
   # Tells the core what becomes of connections: the outcome of each attempt, and each one that begins or ends without us.
   # This struct is part of the strategy's state. The strategy traps exits, and passes unknown messages to `handle/2`.
 
-  alias NativeGossip.{Epmd, Native}
-  alias NativeGossip.Topology.{Connector, Cut, Entry}
+  alias NativeGossip.Native
+  alias NativeGossip.Topology.{Connector, Entry}
 
   # libcluster's defaults.
   @list_nodes {:erlang, :nodes, [:connected]}
@@ -17,11 +17,11 @@ defmodule NativeGossip.Topology.Connections do
   @enforce_keys [:entry, :connector]
   defstruct @enforce_keys ++ [cuts: %{}]
 
-  @typedoc "`cuts` has the connections that `Cut` is ending, each with the reason to report for its :nodedown."
+  @typedoc "`cuts` has the connections that a repair is ending, each with the reason to report for its :nodedown."
   @type t :: %__MODULE__{
           entry: Entry.t(),
           connector: Connector.t(),
-          cuts: %{node => Cut.reason()}
+          cuts: %{node => :down_after | :new_address}
         }
 
   @doc "How often the core announces connected peers again. Never with libcluster's defaults: Erlang reports every change."
@@ -33,7 +33,6 @@ defmodule NativeGossip.Topology.Connections do
   @spec monitor(Entry.t()) :: t
   def monitor(entry) do
     :ok = :net_kernel.monitor_nodes(true, [:nodedown_reason, node_type: :all])
-    install_epmd_module(entry)
     connections = %__MODULE__{entry: entry, connector: Connector.new(entry.cluster)}
     Enum.reduce(Node.list(:connected), connections, &handle(&2, {:nodeup, &1, []}))
   end
@@ -41,8 +40,6 @@ defmodule NativeGossip.Topology.Connections do
   @doc "Runs `connect` in a task, unless the node is connected already."
   @spec attempt(t, node, Connector.connect()) :: t
   def attempt(%__MODULE__{entry: entry} = connections, node, connect) do
-    install_epmd_module(entry)
-
     if default_list_nodes?(entry) and node in Node.list(:connected) do
       report(connections, node, :watched)
     else
@@ -88,15 +85,9 @@ defmodule NativeGossip.Topology.Connections do
   end
 
   defp report(%__MODULE__{entry: entry} = connections, node, outcome) do
-    # When a connection begins or ends, `global` may dial other nodes, and needs the epmd module too.
-    install_epmd_module(entry)
     :ok = Native.report(entry.native, node, outcome)
     %{connections | connector: Connector.forget(connections.connector, node)}
   end
 
   defp default_list_nodes?(entry), do: entry.cluster.list_nodes == @list_nodes
-
-  # Once isn't enough: a hot upgrade of any application resets the environment of kernel.
-  defp install_epmd_module(%Entry{options: %{resolve: true}}), do: Epmd.install()
-  defp install_epmd_module(%Entry{}), do: :ok
 end

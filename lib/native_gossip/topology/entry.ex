@@ -80,6 +80,15 @@ defmodule NativeGossip.Topology.Entry do
     )
   end
 
+  @doc "The addresses that a peer's heartbeats come from. There are none if it isn't heard."
+  @spec sources(t, name :: String.t()) :: [:inet.ip_address()]
+  def sources(entry, name) do
+    case Native.place(entry.native, name) do
+      nil -> []
+      place -> List.wrap(place.source) ++ place.addresses
+    end
+  end
+
   @doc "The tables of all entries in this VM. This looks at every ETS table."
   @spec tables() :: [:ets.table()]
   def tables, do: Enum.filter(:ets.all(), &(:ets.info(&1, :name) == __MODULE__))

@@ -7,7 +7,7 @@ defmodule NativeGossip.Topology.Reporter do
 
   alias NativeGossip.Native
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Distribution, Entry, Event, NodeWatch, Route}
+  alias NativeGossip.Topology.{Distribution, Entry, Event, NodeWatch}
 
   # How many events may wait for a slow handler. With libcluster's debug flag, each heartbeat is an event.
   @backlog 10_000
@@ -113,12 +113,12 @@ defmodule NativeGossip.Topology.Reporter do
   # The connection's remote address, if no heartbeats come from it. The peer's name may resolve to another network than
   # the one that its heartbeats use, and the log should show that. It doesn't matter for an address of this host.
   defp unheard_address(entry, name) do
-    place = Native.place(entry.native, name)
+    sources = Entry.sources(entry, name)
     address = Distribution.remote_address(String.to_existing_atom(name))
 
     cond do
-      place == nil or address == nil -> nil
-      Route.heard_at?(place, address) or Address.local?(address) -> nil
+      sources == [] or address == nil -> nil
+      address in sources or Address.local?(address) -> nil
       true -> address
     end
   end

@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.Supervisor do
   # Erlang's behaviour, because Elixir's `Supervisor` only has `auto_shutdown` since 1.15.
   @behaviour :supervisor
 
-  alias NativeGossip.Topology.{Entry, Loop, Reporter, Seeds, Sockets, Watchdog}
+  alias NativeGossip.Topology.{Entry, Loop, Reporter, Seeds}
 
   @doc "`more` lists helpers from higher layers, which this one can't name. Each child gets the entry as its argument."
   @spec start_link(Entry.t(), more :: [module]) :: Supervisor.on_start()
@@ -15,13 +15,9 @@ defmodule NativeGossip.Topology.Supervisor do
   @impl true
   def init({entry, more}) do
     loop = Map.merge(Loop.child_spec(entry), %{restart: :temporary, significant: true})
-    helpers = for module <- helpers(entry) ++ more, do: module.child_spec(entry)
+    seeds = if entry.options.seeds == [], do: [], else: [Seeds]
+    helpers = for module <- seeds ++ more, do: module.child_spec(entry)
     flags = %{intensity: 100, period: 5, auto_shutdown: :any_significant}
     {:ok, {flags, [Reporter.child_spec(entry), loop | helpers]}}
-  end
-
-  defp helpers(entry) do
-    seeds = if entry.options.seeds == [], do: [], else: [Seeds]
-    [Watchdog, Sockets | seeds]
   end
 end
