@@ -221,6 +221,34 @@ fn a_peer_that_cannot_be_connected_to_for_long_is_tried_every_half_minute() {
     }
 }
 
+/// The failed attempts in the second half minute in which a peer sends at the pace of a search.
+fn attempts_during_search(was_connected: bool) -> usize {
+    let mut engine = Engine::new(Config::default(), StdRng::seed_from_u64(1));
+    engine.set_identity(Time::ZERO, Some(name("me@host")));
+    let peer = name("peer@host");
+    let packet = packet::encode(&peer, &Keyring::default(), [0; 16]);
+    let mut attempts = 0;
+    for heartbeat in 0..480 {
+        let now = Time::after(millis(125) * heartbeat);
+        engine.receive(now.into(), [10, 0, 0, 1].into(), &packet);
+        if was_connected && heartbeat == 0 {
+            engine.report(now, &peer, Report::Watched);
+            engine.report(now, &peer, Report::Down);
+        }
+        if engine.next_announcement(now).is_some() {
+            engine.report(now, &peer, Report::Unreachable);
+            attempts += usize::from(heartbeat >= 240);
+        }
+    }
+    attempts
+}
+
+#[test]
+fn a_search_only_multiplies_the_dials_of_a_node_that_was_lost() {
+    assert_eq!(attempts_during_search(false), 15);
+    assert!(attempts_during_search(true) > 50);
+}
+
 #[test]
 fn a_full_table_takes_in_a_new_peer_in_place_of_one_that_fell_silent() {
     let mut crowd = Crowd::new(Config { max_peers: 16, ..Config::default() }, 1);

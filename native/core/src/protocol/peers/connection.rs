@@ -85,7 +85,10 @@ pub(super) enum Input {
         is_watched: bool,
         recheck: Recheck,
     },
-    Unreachable,
+    /// The attempt has failed. `usual_gap` is the time between two ordinary heartbeats.
+    Unreachable {
+        usual_gap: Duration,
+    },
     Ended(DisconnectReason),
 }
 
@@ -133,8 +136,8 @@ impl Connection {
                 self.lost_at = None;
                 (!self.is_up()).then_some(Change::Began)
             }
-            Input::Unreachable => {
-                self.failures.attempt_failed(now);
+            Input::Unreachable { usual_gap } => {
+                self.failures.attempt_failed(now, usual_gap);
                 Some(Change::Failed)
             }
             Input::Ended(_) if self.is_idle() => None,
@@ -171,7 +174,7 @@ impl Connection {
                 State::Up(Up { since, is_watched, doubted_until: Time::ZERO, recheck })
             }
             // Row 8.
-            (_, Input::Unreachable) => Idle,
+            (_, Input::Unreachable { .. }) => Idle,
             // Row 9.
             (State::Up(up), Input::Restarted) => State::Up(Up { doubted_until: now + DOUBT, ..up }),
             // Rows 10 and 11. We know where the peer is, so there is no need to hear it first.

@@ -2,6 +2,7 @@ use super::*;
 
 const HEARD: Input = Input::Heard { head_start: Duration::ZERO };
 const CONNECTED: Input = Input::Connected { is_watched: true, recheck: Recheck::Never };
+const UNREACHABLE: Input = Input::Unreachable { usual_gap: Duration::from_secs(2) };
 const CLOSED: Input = Input::Ended(DisconnectReason::Closed);
 
 fn millis(millis: u64) -> Time {
@@ -26,7 +27,7 @@ fn a_peer_is_dialled_after_its_head_start_and_only_once() {
 
 #[test]
 fn a_retry_waits_for_a_heartbeat_and_for_its_pause_unless_it_is_hurried() {
-    let mut connection = after(&[HEARD, Input::Turn, Input::Unreachable]);
+    let mut connection = after(&[HEARD, Input::Turn, UNREACHABLE]);
     assert_eq!(connection.turn(), None);
     connection.apply(millis(1000), HEARD);
     assert_eq!(connection.turn(), Some(Turn { at: millis(1050), is_retry: true }));
@@ -36,7 +37,7 @@ fn a_retry_waits_for_a_heartbeat_and_for_its_pause_unless_it_is_hurried() {
 
 #[test]
 fn a_peer_that_restarts_begins_without_a_pause_and_one_that_leaves_is_not_dialled() {
-    let restarted = after(&[Input::Unreachable, HEARD, Input::Restarted, HEARD]);
+    let restarted = after(&[UNREACHABLE, HEARD, Input::Restarted, HEARD]);
     assert_eq!(restarted.turn(), Some(Turn { at: millis(1000), is_retry: false }));
     assert_eq!(after(&[HEARD, Input::Goodbye]).turn(), None);
 }
