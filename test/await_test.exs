@@ -46,16 +46,32 @@ defmodule NativeGossip.AwaitTest do
     Global.lock(old)
     Global.connect(new, old)
 
-    # The connection is enough for `:ok`, and for a start.
     assert {:ok, seen} = Beam.call(new, NativeGossip, :await, [:lan, [nodes: 1, timeout: 300]])
-    assert seen.waited_ms >= 300
-    options = [nodes: 1, timeout: 0, on_timeout: :fail]
-    assert Beam.call(new, Await, :start_link, [options]) == :ignore
-    assert List.last(Lan.lines(new, :warning)) =~ "`global` hasn't got their names yet"
+    assert seen.names_missing and seen.waited_ms >= 300
+    assert Beam.call(new, Await, :start_link, [[nodes: 1, timeout: 0]]) == :ignore
+
+    assert {:error, {:cluster_incomplete, %{names_missing: true}}} =
+             Beam.call(new, Await, :start_link, [[nodes: 1, timeout: 0, on_timeout: :fail]])
+
+    assert List.last(Lan.lines(new, :warning)) =~ ~r/names yet.* dead or frozen.* start fails/
 
     Global.release(old)
     assert Beam.call(new, Await, :start_link, [[nodes: 1, timeout: 60_000]]) == :ignore
     assert Global.owner(new, :singleton) == old.name
+
+    assert {:ok, %{names_missing: false}} =
+             Beam.call(new, NativeGossip, :await, [:lan, [nodes: 1]])
+  end
+
+  test "a node that leaves before its names have come doesn't count" do
+    epmd = Epmd.start_link(address: "127.0.0.1")
+    [old, new] = for name <- ~w(old new), do: Global.start(epmd, name)
+    Global.lock(old)
+    Global.connect(new, old)
+
+    {:ok, _timer} = Beam.call(new, :timer, :apply_after, [300, Node, :disconnect, [old.name]])
+    options = [nodes: 1, timeout: 3_000]
+    assert {:error, %{connected: []}} = Beam.call(new, NativeGossip, :await, [:lan, options])
   end
 
   test "it doesn't wait for names that never come" do

@@ -30,6 +30,7 @@ defmodule NativeGossip.OtpTest do
   end
 
   defp otp(beam, function, arguments \\ []), do: Beam.call(beam, Otp, function, arguments)
+  defp global(beam, function, arguments), do: Beam.call(beam, Otp.Global, function, arguments)
   defp connect(from, to), do: Beam.call(from, Node, :connect, [to.name])
 
   defp run(beam, code) do
@@ -200,14 +201,14 @@ defmodule NativeGossip.OtpTest do
 
   test "global tells which nodes it expects, and which connections were lost", context do
     [a, b, c] = Enum.map(~w(a b c), &start(context, &1))
-    refute otp(a, :global_expects?, [b.name])
+    refute global(a, :expects?, [b.name])
 
     assert connect(a, b) and connect(a, c) and connect(b, c)
     for beam <- [a, b, c], do: :ok = Beam.call(beam, :global, :sync, [])
-    assert otp(a, :global_expects?, [b.name])
+    assert global(a, :expects?, [b.name])
 
     true = Beam.call(b, Node, :disconnect, [c.name])
-    losses = Await.until("a loss is reported", fn -> otp(a, :global_losses) end, &(&1 != []))
+    losses = Await.until("a loss is reported", fn -> global(a, :losses, []) end, &(&1 != []))
 
     for loss <- losses do
       assert loss.reporter in [a.name, b.name, c.name] and loss.lost in [a.name, b.name, c.name]
@@ -217,7 +218,7 @@ defmodule NativeGossip.OtpTest do
 
   test "global shows how far an exchange is, and starts it again", context do
     [a, b] = Enum.map(~w(a b), &start(context, &1))
-    view = fn beam -> otp(a, :global_view, [beam.name]) end
+    view = fn beam -> global(a, :view, [beam.name]) end
     :yes = Global.register(b, :singleton)
     Global.lock(b)
     assert connect(a, b)
@@ -231,27 +232,42 @@ defmodule NativeGossip.OtpTest do
     assert %{done: [], working: []} = view.(a)
     assert Global.owner(a, :singleton) == nil
 
-    :ok =
-      otp(a, :restart_exchange, [
-        b.name,
-        view.(a).connections[b.name],
-        view.(b).connections[a.name]
-      ])
+    # It doesn't wait for the peer, so it can't stop halfway.
+    ids = [view.(a).connections[b.name], view.(b).connections[a.name]]
+    :ok = Beam.call(b, :sys, :suspend, [:global_name_server])
+    :ok = global(a, :restart_exchange, [b.name | ids])
+    :ok = Beam.call(b, :sys, :resume, [:global_name_server])
 
     Global.await_sync([a, b])
     assert Global.owner(a, :singleton) == b.name
 
-    assert {otp(a, :global_names, [a.name]), otp(a, :global_names, [b.name])} ==
-             {[], [:singleton]}
+    assert global(a, :view, [b.name, [a.name, b.name]]).counts == [0, 1]
+    assert Enum.empty?(global(a, :names, [b.name, [a.name]]))
+    assert [{:singleton, _pid}] = Enum.to_list(global(a, :names, [b.name, [b.name]]))
+    assert global(a, :peers, [b.name]) == [a.name]
   end
 
-  test "global shows which nodes hold its lock for an exchange", context do
+  test "the lock of an exchange is known", context do
     [a, b] = Enum.map(~w(a b), &start(context, &1))
     for beam <- [a, b], do: :yes = Global.register(beam, :singleton, &Global.slow_resolve/3)
     assert connect(a, b)
 
-    lockers = fn -> Enum.sort(otp(a, :global_view, [a.name]).lockers) end
-    assert Await.until("both hold it", lockers, &(&1 == [a.name, b.name]))
+    views = for beam <- [a, b], do: global(a, :view, [beam.name])
+    {resource, requester} = global(a, :exchange_lock, views)
+    locks = fn -> Beam.call(a, :ets, :tab2list, [:global_locks]) end
+    assert Await.until("it is taken", locks, &match?([{^resource, ^requester, _}], &1))
+  end
+
+  test "no question about global dials a node", context do
+    [a, b] = Enum.map(~w(a b), &start(context, &1))
+
+    assert global(a, :view, [b.name]) == nil
+    assert Enum.empty?(global(a, :names, [b.name, [b.name]]))
+    assert global(a, :peers, [b.name]) == []
+    assert global(a, :ping, [a.name, b.name]) == :ok
+    assert global(a, :restart_exchange, [b.name, nil, nil]) == :ok
+    assert global(a, :view, [a.name]).working == []
+    assert Beam.connected(a) == []
   end
 
   # If this fails on all releases that we support, OTP has fixed the bug, and `GlobalGuard` can go.
@@ -260,7 +276,7 @@ defmodule NativeGossip.OtpTest do
     CrossedDials.introduce(a, b, c)
 
     forgotten = fn ->
-      Enum.flat_map([a, b], &Beam.call(&1, NameExchange, :pending, []).forgotten)
+      Enum.flat_map([a, b], &Beam.call(&1, NameExchange, :forgotten, []))
     end
 
     Await.until("one has forgotten the other", forgotten, &(&1 != []))

@@ -33,6 +33,7 @@ defmodule NativeGossip.Options do
           resolve: boolean,
           heartbeat_interval: pos_integer,
           down_after: pos_integer | nil,
+          repair: [:global | :sockets | :address],
           max_peers: pos_integer,
           receive_limit: pos_integer,
           warn_unnamed: boolean,
@@ -132,6 +133,7 @@ defmodule NativeGossip.Options do
         broadcast_only:
           options.broadcast_only == true or not Address.multicast?(options.multicast_addr),
         warn_interfaces: warn_interfaces?(options),
+        repair: Enum.filter(Schema.repairs(), &wanted?(&1, options.repair)),
         secret: List.wrap(options.secret),
         allow: List.wrap(options.allow),
         seeds: Enum.map(options.seeds, fn {host, port} -> {host, port || options.port} end)
@@ -151,6 +153,9 @@ defmodule NativeGossip.Options do
   defp multicast_if(%{multicast_if: interfaces}) do
     if :all in interfaces, do: :all, else: interfaces
   end
+
+  defp wanted?(_repair, all?) when is_boolean(all?), do: all?
+  defp wanted?(repair, some), do: repair in some
 
   defp warn_interfaces?(options) do
     cond do

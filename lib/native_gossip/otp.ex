@@ -2,7 +2,9 @@ defmodule NativeGossip.Otp do
   @moduledoc false
   # Everything that relies on undocumented parts of Erlang/OTP. It was checked against OTP 25, 27 and 29, and
   # `test/otp_test.exs` fails if a release changes one of them. At run time, a function then returns its fallback, which
-  # turns off the feature that needs it.
+  # turns off the feature that needs it. `Otp.Global` has the part about `global`.
+
+  alias NativeGossip.Options.Address
 
   @type endpoint :: {:inet.ip_address(), :inet.port_number()}
 
@@ -12,21 +14,6 @@ defmodule NativeGossip.Otp do
   @typedoc "A connection's TCP port, its file descriptor, and its local and remote endpoint."
   @type socket :: %{port: port, descriptor: integer, ends: {endpoint, endpoint}}
 
-  @typedoc """
-  What one node's `global` is doing.
-
-    * `done`: the nodes with which it has exchanged names
-    * `working`: those with which it is doing that, however slowly
-    * `connections`: its ID for the connection to each node
-    * `lockers`: the nodes that hold its lock for an exchange
-  """
-  @type global_view :: %{
-          done: [node],
-          working: [node],
-          connections: %{node => integer},
-          lockers: [node]
-        }
-
   @type setup_failure ::
           :cookie
           | :not_allowed
@@ -35,18 +22,6 @@ defmodule NativeGossip.Otp do
           | :unknown
           | {:missing_flags | :tls_alert | :tls_closed, detail :: term}
           | {:tls_error, tuple}
-
-  # `global` forgets a lost connection when a timer of this length runs out. So the time left on it gives the loss's age.
-  @loss_kept_ms 3_600_000
-
-  # In ms. `global` blocks while it sends to a full connection, so a call to it needs a short timeout.
-  @global_timeout 500
-
-  # The version of `global`'s protocol that `global_view/1` and `restart_exchange/3` were written for.
-  @global_protocol 8
-
-  # `global` loses all names of a node at once, so a few are enough to show that.
-  @some_names 16
 
   # How long to wait for net_kernel to note a new connection: a second at most.
   @settle_tries 200
@@ -272,18 +247,31 @@ defmodule NativeGossip.Otp do
     :ok
   end
 
-  # The VM may close the descriptor at any moment, even while its port is still listed, and give its number to another
-  # socket. A duplicate can't change, so its ends show whether it is ours.
-  #
-  # `:socket.close/1` would make the socket blocking, for the original too, and its next write could freeze the VM. So the
-  # duplicate has a process of its own, and closes when that ends.
-  defp with_duplicate(socket, function) do
-    use_duplicate = fn ->
+  @doc """
+  A second descriptor for a socket, which belongs to the calling process. The socket stays open until that process ends.
+
+  Never close it: `:socket.close/1` would make the socket blocking, for the original too, and its next write could freeze
+  the VM.
+  """
+  @spec duplicate(socket | nil) :: {:ok, :socket.socket()} | {:error, :closed}
+  def duplicate(socket) do
+    or_else({:error, :closed}, fn ->
       true = open?(socket)
-      {:ok, duplicate} = :socket.open(socket.descriptor, %{dup: true})
+
+      # Not every system can tell these about a descriptor: macOS has no SO_DOMAIN.
+      {{address, _port}, _remote} = socket.ends
+      kind = %{domain: Address.family(address), type: :stream, protocol: :tcp}
+      {:ok, duplicate} = :socket.open(socket.descriptor, Map.put(kind, :dup, true))
+
+      # The VM may close the descriptor at any moment, even while its port is still listed, and give its number to another
+      # socket. A duplicate can't change, so its ends show whether it is ours.
       true = ends(duplicate) == socket.ends
-      function.(duplicate)
-    end
+      {:ok, duplicate}
+    end)
+  end
+
+  defp with_duplicate(socket, function) do
+    use_duplicate = fn -> with {:ok, duplicate} <- duplicate(socket), do: function.(duplicate) end
 
     {_pid, monitor} =
       spawn_monitor(fn -> Process.exit(self(), or_else({:error, :closed}, use_duplicate)) end)
@@ -297,91 +285,11 @@ defmodule NativeGossip.Otp do
     {{local.addr, local.port}, {remote.addr, remote.port}}
   end
 
-  ## global
+  ## Fallbacks
 
-  @doc "Whether `global` counts this node as part of the cluster. If a dial to it fails, `global` cuts other connections."
-  @spec global_expects?(node) :: boolean
-  def global_expects?(node) do
-    or_else(false, fn ->
-      node in GenServer.call(:global_name_server, :get_known, @global_timeout)
-    end)
-  end
-
-  @doc "Each recent report to `global` that one node has lost another."
-  @spec global_losses() :: [%{reporter: node, lost: node, age_ms: integer}]
-  def global_losses do
-    or_else([], fn ->
-      for {{reporter, lost}, {_, _, timer}} <- :ets.tab2list(:global_lost_connections) do
-        left_ms = Process.read_timer(timer) || 0
-        %{reporter: reporter, lost: lost, age_ms: @loss_kept_ms - left_ms}
-      end
-    end)
-  end
-
-  @doc """
-  The view of a node's `global`, or nil if that isn't meant to know all nodes (`connect_all false`, global groups). The node
-  needn't have this library. There is no timeout.
-  """
-  @spec global_view(node) :: global_view | nil
-  def global_view(node) do
-    server = {:global_name_server, node}
-
-    or_else(nil, fn ->
-      @global_protocol = GenServer.call(server, :get_protocol_version, :infinity)
-      false = :erpc.call(node, :global_group, :group_configured, [])
-      locks = :erpc.call(node, :ets, :lookup, [:global_locks, :global])
-
-      {:state, {:conf, true = _connect_all, _}, %{} = known, synced, resolvers, _, _, _, _, _, _} =
-        GenServer.call(server, :info, :infinity)
-
-      %{
-        done: Enum.filter(synced, &is_map_key(known, &1)),
-        working: Enum.map(resolvers, fn {other, _tag, _resolver} -> other end),
-        connections: for({{:connection_id, other}, id} <- known, into: %{}, do: {other, id}),
-        # A lock for an exchange is requested by a pair of processes, one on each node.
-        lockers: for({:global, [_, _] = pair, _} <- locks, pid <- pair, do: node(pid))
-      }
-    end)
-  end
-
-  @doc "Some of the global names of a node's own processes. There is no timeout."
-  @spec global_names(node) :: [term]
-  def global_names(node) do
-    own = [{:"$1", [{:==, {:node, {:element, 2, :"$1"}}, node}], [{:element, 1, :"$1"}]}]
-
-    or_else([], fn ->
-      {names, _more} = :erpc.call(node, :ets, :select, [:global_names, own, @some_names])
-      names
-    end)
-  end
-
-  @doc """
-  Makes `global` on this node and on a peer forget each other, and exchange their names again. These are the messages with
-  which `global_group` takes a connected node out and back in. `global` ignores them unless they have its ID for the
-  connection. There is no timeout.
-  """
-  @spec restart_exchange(peer :: node, id_here :: integer | nil, id_there :: integer | nil) :: :ok
-  def restart_exchange(peer, id_here, id_there) do
-    # After a failed dial, `global` has forgotten the ID too.
-    id_here = id_here || :not_connected
-    id_there = id_there || :not_connected
-
-    tell_both = fn change ->
-      _ = Process.send({:global_name_server, peer}, {change, node(), id_there}, [:noconnect])
-      send(:global_name_server, {change, peer, id_here})
-    end
-
-    or_else(:ok, fn ->
-      tell_both.(:group_nodedown)
-
-      # Both ends must have forgotten each other before either starts again. The peer answers this once it has.
-      _ = GenServer.call({:global_name_server, peer}, :get_protocol_version, :infinity)
-      tell_both.(:group_nodeup)
-      :ok
-    end)
-  end
-
-  defp or_else(fallback, function) do
+  @doc "The result of a function, or the fallback if it raises, exits or throws."
+  @spec or_else(fallback, (() -> result)) :: fallback | result when fallback: term, result: term
+  def or_else(fallback, function) do
     function.()
   catch
     _kind, _reason -> fallback

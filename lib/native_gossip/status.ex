@@ -9,6 +9,7 @@ defmodule NativeGossip.Status do
   | `peers` | the number of peers in each state of `NativeGossip.Peer` |
   | `unheard` | the nodes in `Node.list/0` that this one has never heard, as with one common seed. They aren't among `peers` |
   | `authentication` | the option of that name |
+  | `repairs_off` | the values of the option `repair` that no topology of this VM has |
   | `draining` | whether `NativeGossip.drain/1` was called |
   | `heartbeat_form` | `:sealed` (encrypted and signed), `:signed` or `:plain` |
   | `incarnation` | the random number that identifies this run in signed heartbeats, or nil |
@@ -46,7 +47,7 @@ defmodule NativeGossip.Status do
     :faults
   ]
   @enforce_keys @fields
-  defstruct @fields ++ [findings: [], unheard: [], authentication: :compatible]
+  defstruct @fields ++ [findings: [], unheard: [], authentication: :compatible, repairs_off: []]
 
   @typedoc "A number of milliseconds."
   @type ms :: non_neg_integer
@@ -93,6 +94,7 @@ defmodule NativeGossip.Status do
           node: node | nil,
           unheard: [node],
           authentication: :compatible | :required,
+          repairs_off: [:global | :sockets | :address],
           draining: boolean,
           incarnation: non_neg_integer | nil,
           heartbeat_form: Options.heartbeat_form(),
@@ -135,6 +137,7 @@ defmodule NativeGossip.Status do
       refused: Enum.map(Enum.sort(status.last_refused), &refusal(&1, status)),
       signing: signing(status.readiness),
       accepts: [accepts(status.authentication)],
+      repairs: repairs(status.repairs_off),
       finding: Enum.map(status.findings, &"#{&1.level}: #{&1}")
     ]
 
@@ -155,6 +158,9 @@ defmodule NativeGossip.Status do
 
   defp accepts(:required), do: "only signed heartbeats (authentication: :required)"
   defp accepts(:compatible), do: "unsigned heartbeats too (authentication: :compatible)"
+
+  defp repairs([]), do: []
+  defp repairs(off), do: ["off: #{Enum.join(off, ", ")}"]
 
   defp socket(socket) do
     state = if socket.open, do: "open", else: "closed"

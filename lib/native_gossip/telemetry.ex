@@ -31,6 +31,7 @@ defmodule NativeGossip.Telemetry do
   | `heartbeat_form` | `:sealed`, `:signed` or `:plain` |
   | `taken`, `lost` | heartbeats received and missed so far; nil if the node doesn't sign |
   | `probing` | whether a probe will look for the cause, and emit `[:native_gossip, :connect, :failed]` |
+  | `silent` | whether the node doesn't answer, and so holds up the exchanges of others |
   | `probe` | a `NativeGossip.Probe.Result` |
   | `off_ms`, `by_ms` | how far a clock is ahead of ours, and how far it was set ahead |
   | `step`, `code`, `text` | the system call that failed, the OS error number and its message |

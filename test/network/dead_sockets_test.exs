@@ -58,9 +58,9 @@ for carrier <- [:tcp, :tls] do
       Load.await_stop(one)
     end
 
-    test "down_after cuts only the dead host, and the node can stop", context do
+    test "down_after needs no repair to cut only the dead host, and the node can stop", context do
       %{hosts: [_, _, host], beams: [one, healthy, dead] = beams} = context
-      join(beams, down_after: Patience.ms(6_000))
+      join(beams, down_after: Patience.ms(6_000), repair: false)
       Lan.count_losses(healthy)
       Load.stream(one, dead)
 

@@ -81,6 +81,19 @@ defmodule NativeGossip.Network.RetryCapTest do
     Beam.kill(one)
   end
 
+  test "a cap ends with its connection", %{hosts: [host, gone] = hosts} = context do
+    [one, other] = beams = Enum.map(hosts, &Lan.beam(&1, args: ~w(-kernel net_ticktime 3600)))
+    Enum.each(beams, &Lan.join(&1, []))
+    Mesh.await(beams)
+    Network.split(context.network, [gone])
+    Beam.call(one, Kernel, :send, [{:nobody, other.name}, :last_message])
+    Await.until("it is capped", fn -> settings(one) end, &match?({_timeout, 1_000}, &1))
+
+    assert Beam.call(one, Node, :disconnect, [other.name])
+    closed = fn -> Namespace.read(host.enter, ~w(ss -Htni state fin-wait-1)) end
+    Await.until("its pauses grow again", closed, &(&1 =~ ~r/ rto:([2-9]\d{3}|\d{5})/))
+  end
+
   test "the user's own settings stay", context do
     [one, _other] = connect(context.hosts)
     Beam.call(one, Inside, :stop_cluster, [])
@@ -95,15 +108,22 @@ defmodule NativeGossip.Network.RetryCapTest do
       ]
 
       :ok = on_socket(one, ":inet.setopts(socket, #{inspect(options)})")
-      :ok = on_socket(one, "#{inspect(RetryCap)}.adjust(socket, #{inspect(RetryCap)}.settings())")
-      settings(one)
+
+      on_socket(one, """
+      alias NativeGossip.Repair.RetryCap
+      cap = RetryCap.adjust(nil, socket, NativeGossip.Otp.socket(socket), RetryCap.settings())
+      RetryCap.lift(cap)
+      cap != nil
+      """)
     end
 
-    for own <- [{600_000, 120_000}, {0, 30_000}, {600_000, 1_000}],
-        do: assert(adjusted.(own, false) == own)
+    for own <- [{600_000, 120_000}, {0, 30_000}, {600_000, 1_000}] do
+      refute adjusted.(own, false)
+      assert settings(one) == own
+    end
 
-    assert adjusted.(@untouched, true) == @untouched
-    assert {_timeout, 1_000} = adjusted.(@untouched, false)
+    refute adjusted.(@untouched, true)
+    assert adjusted.(@untouched, false)
     Beam.kill(one)
   end
 

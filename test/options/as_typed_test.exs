@@ -25,10 +25,25 @@ defmodule NativeGossip.Options.AsTypedTest do
           {:cluster, "blue\n", "blue"},
           {:allow, "a@*,b@*\n", ["a@*", "b@*"]},
           {:seeds, "10.0.0.1, db:4000\napp\n", ["10.0.0.1", {"db", 4000}, "app"]},
-          {:seeds, "", []}
+          {:seeds, "", []},
+          {:repair, "False\n", []},
+          {:repair, "on", [:address, :sockets, :global]},
+          {:repair, "global", :global},
+          {:repair, ":sockets, GLOBAL\r\n", [:global, :sockets]}
         ] do
       assert Options.validate!([{option, text} | @secret], :lan) ==
                Options.validate!([{option, clean} | @secret], :lan)
+    end
+  end
+
+  test "a wrong repair is named, with those that exist" do
+    for {given, shown} <- [
+          {"global,socket", ~s("socket")},
+          {[:global, true], "true"},
+          {"", ~s("")}
+        ] do
+      message = ~r/option :repair .* :global, :sockets, :address, got: #{shown}$/
+      assert_raise ArgumentError, message, fn -> warnings(repair: given) end
     end
   end
 

@@ -107,6 +107,7 @@ defmodule NativeGossip.OptionsTest do
     probe: [nil, "", 0],
     warn_unnamed: [nil],
     warn_interfaces: [nil],
+    repair: [nil, :all, "tcp", 1],
     down_after: [1_999, false, "4 s"],
     broadcast_fallback: [nil, 2],
     resolve: [nil, "maybe"]

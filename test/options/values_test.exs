@@ -20,7 +20,8 @@ defmodule NativeGossip.Options.ValuesTest do
              allow: [],
              seeds: [],
              heartbeat_interval: 5_000,
-             max_peers: 4_096,
+             repair: [:global, :sockets, :address],
+             max_peers: 4096,
              receive_limit: 200_000,
              probe: true
            }

@@ -10,7 +10,8 @@ defmodule NativeGossip.GlobalGuardTest.Case do
       import NativeGossip.GlobalGuardTest.Case
       import NativeGossip.Test.Global
 
-      alias NativeGossip.Dev.{Await, Beam, Lan}
+      alias NativeGossip.Dev.{Await, Beam, Lan, OsProcess}
+      alias NativeGossip.Repair.NameExchange
 
       @moduletag :slow
     end
@@ -29,6 +30,17 @@ defmodule NativeGossip.GlobalGuardTest.Case do
   def repairs(beams), do: Enum.count(Enum.flat_map(beams, &Lan.lines/1), &(&1 =~ "lost track"))
 
   def state(beam), do: Beam.call(beam, :sys, :get_state, [GlobalGuard])
+
+  # The guard looks every 2 s, 15 times after the last change of a connection.
+  def await_looks(beam, count) do
+    looks_left = fn -> state(beam).looks_left end
+    Await.until("it has looked #{count} times", looks_left, &(&1 <= 15 - count), within: 90_000)
+  end
+
+  def await_rest(beams) do
+    pairs = fn -> Enum.map(beams, &state(&1).pairs) end
+    Await.until("no pair is watched", pairs, &Enum.all?(&1, fn pairs -> pairs == %{} end))
+  end
 
   def connections(beams) do
     Beam.call_all(beams, :erlang, :nodes, [:visible, %{connection_id: true}])
@@ -73,12 +85,7 @@ defmodule NativeGossip.GlobalGuardTest.Repairs do
     await_sync(beams)
     await_owner(beams, :singleton)
 
-    Await.until(
-      "both find nothing more",
-      fn -> Enum.map([a, b], &state(&1).looks_left) end,
-      &(Enum.max(&1) < 13)
-    )
-
+    await_rest(beams)
     assert repairs(beams) == 1
     assert connections(beams) == before
 
@@ -131,15 +138,72 @@ defmodule NativeGossip.GlobalGuardTest.Names do
     await_sync(beams)
     Beam.call(a, Kernel, :spawn, [NativeGossip.Test.Global, :flicker, [:job]])
 
-    Await.until("it has looked five times", fn -> state(a).looks_left end, &(&1 <= 10))
+    Beam.call(b, Kernel, :spawn, [NativeGossip.Test.Global, :churn, []])
+
+    await_rest([a])
     assert repairs([a]) == 0
+  end
+end
+
+defmodule NativeGossip.GlobalGuardTest.Busy do
+  use NativeGossip.GlobalGuardTest.Case, async: true
+
+  for churn? <- [false, true] do
+    test "one lost name among many is found, #{if churn?, do: "with", else: "without"} churn", %{
+      epmd: epmd
+    } do
+      [owner, other] = beams = for name <- ~w(a b), do: start(epmd, name)
+      for name <- [:singleton | Enum.to_list(1..200)], do: :yes = register(owner, name)
+      connect(owner, other)
+      await_sync(beams)
+      :ok = Beam.call(other, GenServer, :call, [:global_name_server, {:unregister, :singleton}])
+
+      if unquote(churn?),
+        do: Beam.call(owner, Kernel, :spawn, [NativeGossip.Test.Global, :churn, []])
+
+      guard(owner)
+      assert await_owner(beams, :singleton) == [owner.name]
+      await_rest([owner])
+      assert repairs([owner]) == 1
+    end
+  end
+
+  test "a repair gets the lock although a third node keeps taking it", %{epmd: epmd} do
+    [a, b, c] = beams = for name <- ~w(a b c), do: start(epmd, name)
+    Enum.each([b, c], &connect(a, &1))
+    await_sync(beams)
+    :yes = register(b, :singleton)
+    for _ <- 1..4, do: Beam.call(c, Kernel, :spawn, [NativeGossip.Test.Global, :churn, []])
+
+    forget(a, b)
+    guard(a)
+    Await.until("it is repaired", fn -> repairs([a]) end, &(&1 > 0))
+    assert owner(a, :singleton) == b.name
+  end
+
+  test "of two repairs at once, only one starts", %{epmd: epmd} do
+    [a, b] = beams = for name <- ~w(a b), do: start(epmd, name)
+    :yes = register(b, :singleton)
+    connect(a, b)
+    await_sync(beams)
+    forget(a, b)
+
+    arguments =
+      for {beam, peer} <- [{a, b.name}, {b, a.name}], into: %{} do
+        {:stalled, stall} = Beam.call(beam, NameExchange, :progress, [peer, nil])
+        {beam, [peer, stall]}
+      end
+
+    assert false in Beam.call_all(beams, NameExchange, :restart, &arguments[&1])
+    guard(a)
+    assert await_owner(beams, :singleton) == [b.name]
   end
 end
 
 defmodule NativeGossip.GlobalGuardTest.Stuck do
   use NativeGossip.GlobalGuardTest.Case, async: true
 
-  test "a repair that doesn't work is a finding, until its remedy has", %{epmd: epmd} do
+  test "a repair that can't get the lock is a finding, until its remedy has", %{epmd: epmd} do
     [a, b] = beams = for name <- ~w(a b), do: start(epmd, name)
     connect(a, b)
     await_sync(beams)
@@ -149,7 +213,7 @@ defmodule NativeGossip.GlobalGuardTest.Stuck do
     forget(a, b)
     guard(a)
     Await.until("it warns", fn -> Lan.warnings(a) end, &(:global_stuck in &1))
-    assert repairs([a]) == 1
+    assert repairs([a]) == 0
     assert Enum.any?(Lan.lines(a, :warning), &(&1 =~ ~r/^\[global_stuck\].*Node.disconnect/))
     assert :global_stuck in Enum.map(Lan.doctor(a).findings, & &1.code)
 
@@ -158,6 +222,51 @@ defmodule NativeGossip.GlobalGuardTest.Stuck do
     connect(a, b)
     assert await_owner(beams, :singleton) == [b.name]
     refute :global_stuck in Lan.warnings(a)
+  end
+end
+
+defmodule NativeGossip.GlobalGuardTest.Frozen do
+  use NativeGossip.GlobalGuardTest.Case, async: true
+
+  @no_ticks ~w(-kernel net_ticktime 3600)
+
+  defp freeze(beam) do
+    OsProcess.signal(beam.os_pid, "STOP")
+    on_exit(fn -> OsProcess.kill(beam.os_pid) end)
+  end
+
+  defp await_blamed(beam) do
+    blamed = fn -> for %{code: :global_stuck} = found <- Lan.status(beam).findings, do: found end
+    Enum.flat_map(Await.until("it warns", blamed, &(&1 != [])), & &1.nodes)
+  end
+
+  test "a repair waits for a frozen third node, and the finding names that one", %{epmd: epmd} do
+    [a, b, c] = beams = for name <- ~w(a b c), do: start(epmd, name, @no_ticks)
+    Enum.each([b, c], &connect(a, &1))
+    await_sync(beams)
+    for beam <- [a, b], do: :yes = register(beam, beam.name)
+
+    forget(a, b)
+    freeze(c)
+    guard(a)
+    assert await_blamed(a) == ["#{c.name}"]
+    assert {repairs([a]), owner(b, a.name)} == {0, a.name}
+
+    OsProcess.signal(c.os_pid, "CONT")
+    assert await_owner(beams, b.name) == [b.name]
+    Await.until("it is over", fn -> Lan.warnings(a) end, &(:global_stuck not in &1))
+    assert Enum.count(Lan.lines(a), &(&1 =~ "[global_stuck]")) == 1
+  end
+
+  test "a new node names a frozen one that only its peer knows", %{epmd: epmd} do
+    [new, old, frozen] = for name <- ~w(a b c), do: start(epmd, name, @no_ticks)
+    connect(old, frozen)
+    await_sync([old, frozen])
+    freeze(frozen)
+
+    connect(guard(new), old)
+    assert await_blamed(new) == ["#{frozen.name}"]
+    assert Beam.connected(new) == [old.name]
   end
 end
 
@@ -175,8 +284,8 @@ defmodule NativeGossip.GlobalGuardTest.LeavesAlone do
     connect(c, a)
 
     # By then, either end would have repaired a stall.
-    looks = fn -> state(c).pairs[a.name][:looks] end
-    Await.until("it has looked five times", looks, &(&1 != nil and &1 >= 5))
+    Await.until("it is unfinished", fn -> state(c).unfinished end, &is_map_key(&1, a.name))
+    await_looks(c, 7)
 
     go_on.()
     await_sync(beams)
@@ -211,13 +320,35 @@ defmodule NativeGossip.GlobalGuardTest.Rests do
 
     packets = fn -> Beam.call(a, NativeGossip.Otp, :connection, [b.name]).received end
 
-    await_looks =
-      &Await.until("it has looked", fn -> state(a).looks_left end, fn n -> n <= &1 end)
-
-    await_looks.(13)
+    await_looks(a, 1)
+    await_rest(beams)
     before = packets.()
-    await_looks.(11)
+    await_looks(a, 5)
     assert packets.() == before
+  end
+
+  test "a healthy peer without a guard is asked once, however late it answers", %{epmd: epmd} do
+    [ours, plain] = beams = for name <- ~w(a b), do: start(epmd, name)
+    connect(ours, plain)
+    await_sync(beams)
+    question = {:global, :info, 0}
+    1 = Beam.call(plain, :erlang, :trace_pattern, [question, true, [:call_count]])
+
+    :ok = Beam.call(plain, :sys, :suspend, [:global_name_server])
+    await_looks(guard(ours), 3)
+    :ok = Beam.call(plain, :sys, :resume, [:global_name_server])
+    await_looks(ours, 7)
+    assert Beam.call(plain, :erlang, :trace_info, [question, :call_count]) == {:call_count, 1}
+  end
+
+  test "the guard greets a peer under the name that released nodes use", %{epmd: epmd} do
+    [ours, other] = for name <- ~w(a b), do: start(epmd, name)
+    :ok = Beam.call(other, :sys, :suspend, [NativeGossip.Topology.GlobalGuard])
+    guard = Beam.call(other, Process, :whereis, [NativeGossip.Topology.GlobalGuard])
+    connect(guard(ours), other)
+
+    queue = fn -> Beam.call(other, Process, :info, [guard, :messages]) end
+    assert Await.until("it is greeted", queue, &({:guarding, ours.name} in elem(&1, 1)))
   end
 
   test "nodes that exchange no names are left alone, and the guard comes to rest", %{epmd: epmd} do
@@ -231,10 +362,11 @@ defmodule NativeGossip.GlobalGuardTest.Rests do
 
     Enum.each(beams, &guard/1)
     Enum.each(others, &connect(a, &1))
-    assert state(a).looks_left > 0
+    Await.until("it watches", fn -> state(a).pairs end, &(&1 != %{}))
 
-    looks_left = fn -> Enum.map(beams, &state(&1).looks_left) end
-    Await.until("no guard looks any more", looks_left, &(&1 == [0, 0, 0, 0]), within: 90_000)
+    Enum.each(beams, &await_looks(&1, 15))
+    await_rest(beams)
+    refute :global_stuck in Lan.warnings(a)
     assert repairs(beams) == 0
   end
 end

@@ -76,6 +76,13 @@ defmodule NativeGossip.Test.Global do
     flicker(name)
   end
 
+  @doc "Registers new names without a pause. Each lasts 50 ms."
+  @spec churn() :: no_return
+  def churn do
+    _yes = :global.register_name(make_ref(), spawn(Process, :sleep, [50]))
+    churn()
+  end
+
   @doc "Takes a lock on all nodes, until `release/1`. With `:global`, it is the one that exchanges and registrations need."
   @spec lock(Beam.t(), resource :: term) :: :ok
   def lock(beam, resource \\ :global) do

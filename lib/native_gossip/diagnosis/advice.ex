@@ -85,6 +85,10 @@ defmodule NativeGossip.Diagnosis.Advice do
     "Check whether it crashed, was killed, or lost its network"
   end
 
+  defp by_facts(:global_stuck, %{silent: true}) do
+    "It doesn't answer. Check whether it is frozen or cut off. Erlang gives it up when its ticks time out"
+  end
+
   defp by_facts(:twin, %{waiting: true}) do
     "It is older, so this node waits until it is gone. Unless a deploy replaces it, rename one of them"
   end

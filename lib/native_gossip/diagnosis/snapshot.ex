@@ -4,8 +4,9 @@ defmodule NativeGossip.Diagnosis.Snapshot do
 
   alias NativeGossip.{Native, Peer, Status}
   alias NativeGossip.Diagnosis.{Causes, Rules}
+  alias NativeGossip.Options.Schema
   alias NativeGossip.Repair.GlobalGuard
-  alias NativeGossip.Topology.{Entry, Event, Loop, NodeWatch}
+  alias NativeGossip.Topology.{Directory, Entry, Event, Loop, NodeWatch}
 
   @typedoc "`peers` is empty unless asked for."
   @type t :: %{
@@ -88,6 +89,8 @@ defmodule NativeGossip.Diagnosis.Snapshot do
       struct(Status, fields)
       | topology: topology,
         authentication: options.authentication,
+        repairs_off:
+          Enum.filter(Schema.repairs() -- options.repair, &(Directory.repairing(&1) == [])),
         unheard: fields.unheard -- Node.list(:hidden),
         counters: Map.new(fields.counters),
         last_refused: Map.new(fields.last_refused),

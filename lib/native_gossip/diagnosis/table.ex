@@ -191,9 +191,9 @@ defmodule NativeGossip.Diagnosis.Table do
     {:fell_silent, :warning, "{node} is connected, but its heartbeats have stopped",
      "Check that the node isn't frozen or cut off and that its strategy runs, then the firewalls and the switch (IGMP snooping needs a querier)"},
     {:global_stuck, :warning,
-     "{node} is connected, but `global` hasn't exchanged names with it, so a singleton may run twice",
-     "Disconnect it once with Node.disconnect/1. If this comes back, look for a node that is frozen or cut off, " <>
-       "and for a function that hangs while it resolves a name conflict"},
+     "`global` keeps waiting for {node}, so nodes lack each other's names, and a singleton may run twice",
+     "Disconnect it once with Node.disconnect/1. If this comes back, look for a function that hangs while it " <>
+       "resolves a name conflict"},
     {:not_asked, :warning, "{asker} isn't connected to {others}, although other nodes see them",
      "Draw the map from one of those nodes too"},
     {:fault, :warning, "{text}", "Read that node's log"},

@@ -28,7 +28,7 @@ defmodule NativeGossip.Diagnosis.Witness do
   @spec pair_apart(node, max_age_ms :: integer) :: [node] | nil
   def pair_apart(node, max_age_ms) do
     losses =
-      Enum.filter(Otp.global_losses(), &(&1.lost in [node, node()] and &1.age_ms <= max_age_ms))
+      Enum.filter(Otp.Global.losses(), &(&1.lost in [node, node()] and &1.age_ms <= max_age_ms))
 
     case Enum.sort_by(losses, & &1.age_ms) do
       [latest | _] -> Enum.sort([latest.reporter, latest.lost])

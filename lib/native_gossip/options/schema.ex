@@ -8,6 +8,8 @@ defmodule NativeGossip.Options.Schema do
   # meant to send 200.
   @max_seeds 256
 
+  @repairs [:global, :sockets, :address]
+
   @schema [
     port: [
       type: {:integer, 1..65_535},
@@ -110,6 +112,12 @@ defmodule NativeGossip.Options.Schema do
       doc:
         "disconnect a peer after this many ms without a heartbeat or any other sign of life, instead of waiting for `net_ticktime`. That makes netsplits more likely"
     ],
+    repair: [
+      type: {:some_of, @repairs},
+      default: true,
+      doc:
+        "the [repairs of Erlang](effects.md) to run. One runs for the whole VM if any topology wants it"
+    ],
     max_peers: [
       type: {:integer, 1..100_000},
       default: 4_096,
@@ -144,6 +152,11 @@ defmodule NativeGossip.Options.Schema do
   @dialyzer {:no_underspecs, all: 0}
   @spec all() :: [{atom, [type: Type.t(), default: term, doc: String.t()]}]
   def all, do: @schema
+
+  @type repair :: :global | :sockets | :address
+
+  @spec repairs() :: [repair, ...]
+  def repairs, do: @repairs
 
   @spec max_seeds() :: 256
   def max_seeds, do: @max_seeds

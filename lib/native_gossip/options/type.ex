@@ -7,6 +7,7 @@ defmodule NativeGossip.Options.Type do
   @type t ::
           {:integer, Range.t()}
           | {:one_of, [atom]}
+          | {:some_of, [atom]}
           | {:list, t, max :: pos_integer}
           | :address
           | :interface
@@ -21,6 +22,11 @@ defmodule NativeGossip.Options.Type do
   @spec expected(t) :: String.t()
   def expected({:integer, first..last//_}), do: "an integer from #{first} to #{last}"
   def expected({:one_of, atoms}), do: Enum.map_join(atoms, " or ", &inspect/1)
+
+  def expected({:some_of, atoms}) do
+    "true, false, or a list with any of #{Enum.map_join(atoms, ", ", &inspect/1)}"
+  end
+
   def expected({:list, type, max}), do: "#{expected(type)} (or a list of 1 to #{max})"
   def expected(:address), do: "an IPv4 or IPv6 address, as a tuple or a string without a %zone"
   def expected(:interface), do: "the name or an address of a network interface, or :all"
@@ -46,6 +52,15 @@ defmodule NativeGossip.Options.Type do
       given |> List.wrap() |> Enum.flat_map(&split/1) |> Enum.map(&clean(type, &1))
     else
       given
+    end
+  end
+
+  def clean({:some_of, atoms}, given) do
+    case clean({:list, {:one_of, [true, false | atoms]}, length(atoms)}, given) do
+      [all?] when is_boolean(all?) -> all?
+      # An empty variable doesn't mean "none".
+      [] -> given
+      some -> some
     end
   end
 
@@ -81,6 +96,11 @@ defmodule NativeGossip.Options.Type do
   @spec parse(t, given :: term) :: {:ok, term} | {:error, wrong :: term}
   def parse({:integer, first..last//_}, given), do: check(given, given in first..last//1)
   def parse({:one_of, atoms}, given), do: check(given, given in atoms)
+  def parse({:some_of, _atoms}, all?) when is_boolean(all?), do: {:ok, all?}
+
+  def parse({:some_of, atoms}, given) do
+    parse_each({:one_of, atoms}, if(list?(given), do: given, else: [given]))
+  end
 
   def parse({:list, type, max}, given) do
     values = if list?(given), do: given, else: [given]

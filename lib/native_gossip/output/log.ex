@@ -112,7 +112,12 @@ defmodule NativeGossip.Output.Log do
     "resolved the seed #{name} to #{list(addresses, &address/1)}"
   end
 
-  defp advice(%{names_missing: true}), do: ", but `global` hasn't got their names yet"
+  defp advice(%{names_missing: true} = fields) do
+    ", but `global` hasn't got their names yet. It probably waits for a node that is dead or frozen, " <>
+      "and that they still list. " <>
+      if(fields[:on_timeout] == :fail, do: "The start fails", else: "Starting anyway")
+  end
+
   defp advice(%{outcome: :ok}), do: ""
   defp advice(%{alive: false}), do: ". This node has no name, so it starts alone"
   defp advice(%{on_timeout: :fail}), do: ". The start fails"

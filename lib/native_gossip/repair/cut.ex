@@ -2,13 +2,15 @@ defmodule NativeGossip.Repair.Cut do
   @moduledoc false
   # A *cut* ends a dead connection that Erlang still lists. It calls the topology's `disconnect`, which may refuse.
 
-  alias NativeGossip.Repair.Sockets
+  alias NativeGossip.Otp
   alias NativeGossip.Topology.{Distribution, Entry, LogFilter}
 
   @type reason :: :down_after | :new_address
 
   # A custom `disconnect` may return before the connection ends. So for this long, a :nodedown still gets the cut's reason.
   @reason_ms 1_000
+
+  @poll_ms 5
 
   @doc """
   Cuts the connection after a delay, in a process of its own.
@@ -27,12 +29,30 @@ defmodule NativeGossip.Repair.Cut do
     Process.sleep(delay_ms)
 
     # The peer may have connected again meanwhile. That connection has another sender, and must stay.
-    if Distribution.senders()[node] == sender do
-      Sockets.expect_cut(entry, sender)
+    if sender != nil and Distribution.senders()[node] == sender do
+      socket = Otp.socket(sender)
+      Process.spawn(fn -> clear_away(node, sender, socket, @reason_ms) end, priority: :high)
       disconnect(entry, node)
     end
   after
     Process.send_after(entry.strategy, {:cut_expired, node}, @reason_ms)
+  end
+
+  # Nothing must wait for the socket of a connection that was cut. With TLS, net_kernel blocks until the sender exits, and
+  # the VM can't stop while a socket still has data. If `disconnect` refuses, this changes nothing.
+  defp clear_away(node, sender, socket, ms_left) do
+    cond do
+      Distribution.senders()[node] != sender ->
+        Otp.abort(socket)
+
+      ms_left > 0 ->
+        if is_pid(sender) and Otp.ignores_exit?(sender), do: Process.exit(sender, :kill)
+        Process.sleep(@poll_ms)
+        clear_away(node, sender, socket, ms_left - @poll_ms)
+
+      true ->
+        :ok
+    end
   end
 
   defp disconnect(%Entry{} = entry, node) do

@@ -2,46 +2,43 @@ defmodule NativeGossip.Repair.GlobalGuard do
   @moduledoc false
   # `global` can lose track of a connected node, if one of its own dials fails just as the other node's succeeds, or if a
   # third node introduces the two just after they lost each other. Nothing in Erlang retries, so one lacks the other's names
-  # for good. This process makes them exchange names again, over the connection that they have. There is one in each VM, and
-  # it only acts while a topology runs.
+  # for good. This process gives each new connection a `Pair` that repairs that, and warns about those that stay unfinished.
+  # There is one in each VM, and it only acts while a topology wants the repair `:global`.
 
   use GenServer
 
-  alias NativeGossip.Otp
-  alias NativeGossip.Repair.NameExchange
+  alias NativeGossip.Repair.{NameExchange, Pair}
   alias NativeGossip.Topology.{Directory, Event}
 
   # Nodes of all versions send to this name.
   @name NativeGossip.Topology.GlobalGuard
 
-  @tick_ms 2_000
+  # After any connection has begun or ended, `global` may forget another node. So the guard reads its state this often.
+  @looks 15
+  @look_ms 2_000
 
-  # After a connection has begun or ended, the guard looks until it has found nothing to watch this many times in a row.
-  @quiet_looks 15
+  # Once a pair is overdue, roll calls look for the node that it waits for. Two in a row must agree, which takes 20 s.
+  @overdue_ms 12_000
+  @roll_call_ms 6_000
 
-  # Each look asks this many of the peers that may have forgotten us. Asking all could cost N² calls.
-  @sample 8
+  # A connected node is in `pairs` while it is watched, and then in `done`. `unfinished` has the time at which its `Pair`
+  # first said so. `suspected` has the warnings that the last roll call suggested, and is nil if none is scheduled.
+  defstruct looks_left: 0, pairs: %{}, done: MapSet.new(), unfinished: %{}, suspected: nil
 
-  # Each repair drops the pair's locks and is logged. If this many don't help, more won't.
-  @max_repairs 3
+  @spec child_spec(term) :: Supervisor.child_spec()
+  def child_spec(_), do: %{id: @name, start: {__MODULE__, :start_link, []}}
 
-  # A pair that hasn't exchanged its names after this many looks gets a finding.
-  @stuck_looks 10
+  @spec start_link() :: GenServer.on_start()
+  def start_link, do: GenServer.start_link(__MODULE__, [], name: @name)
 
-  # `pairs` has the peers whose exchange wasn't done at the last look. `same` counts the looks in a row that saw its `progress`.
-  @new_pair %{looks: 0, repairs: 0, progress: nil, same: 0}
-
-  # `guarded` has the peers that watch their own end, and `confirmed` those that were seen to be done. A packet makes a closed
-  # socket drop its last messages, so a guarded peer gets no questions, except to confirm that it has this node's names.
-  defstruct looks_left: 0, pairs: %{}, guarded: MapSet.new(), confirmed: MapSet.new()
-
-  @spec start_link(term) :: GenServer.on_start()
-  def start_link(_), do: GenServer.start_link(__MODULE__, [], name: @name)
+  @doc "Makes the guard watch the connections that this node already has, if the new topology wants that."
+  @spec topology_started() :: :ok
+  def topology_started, do: GenServer.cast(@name, :wake)
 
   @doc "The warnings that currently apply. This doesn't wait for the guard."
   @spec warnings() :: [Event.t()]
   def warnings do
-    for {node} <- :ets.tab2list(__MODULE__), node in Node.list(), do: stuck(node)
+    for {event} <- :ets.tab2list(__MODULE__), do: event
   rescue
     # The application isn't running.
     ArgumentError -> []
@@ -49,125 +46,117 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   @impl true
   def init([]) do
+    Process.flag(:trap_exit, true)
     __MODULE__ = :ets.new(__MODULE__, [:named_table])
     :ok = :net_kernel.monitor_nodes(true)
-    {:ok, if(Node.list() == [], do: %__MODULE__{}, else: wake(%__MODULE__{}))}
+    {:ok, wake(%__MODULE__{})}
   end
 
   @impl true
-  def handle_info({:nodeup, node}, state) do
-    if Directory.all() != [], do: greet(node)
-    {:noreply, wake(state)}
-  end
+  def handle_cast(_wake, state), do: {:noreply, wake(state)}
 
-  def handle_info({:guarding, node}, state) do
-    {:noreply, %{state | guarded: MapSet.put(state.guarded, node)}}
-  end
+  @impl true
+  def handle_info({:nodeup, _node}, state), do: {:noreply, wake(state)}
+  def handle_info({:nodedown, node}, state), do: {:noreply, state |> drop(node) |> wake()}
 
-  def handle_info({:nodedown, node}, state) do
-    :ets.delete(__MODULE__, node)
-
-    {:noreply,
-     wake(%{
-       state
-       | pairs: Map.delete(state.pairs, node),
-         guarded: MapSet.delete(state.guarded, node),
-         confirmed: MapSet.delete(state.confirmed, node)
-     })}
+  def handle_info({:guarding, node}, state) when is_map_key(state.pairs, node) do
+    Pair.guarded(state.pairs[node])
+    {:noreply, state}
   end
 
   def handle_info(:look, state) do
-    state = look(state, Directory.all())
-    looks_left = if state.pairs == %{}, do: state.looks_left - 1, else: @quiet_looks
-    if looks_left > 0, do: schedule_look()
-    {:noreply, %{state | looks_left: looks_left}}
+    if state.looks_left > 1, do: Process.send_after(self(), :look, @look_ms)
+    forgotten = if topology(), do: NameExchange.forgotten(), else: []
+    done = MapSet.difference(state.done, MapSet.new(forgotten))
+    {:noreply, watch(%{state | done: done, looks_left: state.looks_left - 1})}
   end
 
+  def handle_info({:unfinished, pair}, state) do
+    if state.suspected == nil, do: Process.send_after(self(), :roll_call, @roll_call_ms)
+    since = for {peer, ^pair} <- state.pairs, into: %{}, do: {peer, now()}
+    unfinished = Map.merge(since, state.unfinished)
+    {:noreply, watch(%{state | unfinished: unfinished, suspected: state.suspected || []})}
+  end
+
+  def handle_info({:EXIT, pair, _reason}, state) do
+    case Enum.find(state.pairs, &match?({_peer, ^pair}, &1)) do
+      {peer, _pair} -> {:noreply, %{drop(state, peer) | done: MapSet.put(state.done, peer)}}
+      nil -> {:noreply, state}
+    end
+  end
+
+  def handle_info(:roll_call, state), do: {:noreply, state |> watch() |> roll_call()}
   def handle_info(_stray, state), do: {:noreply, state}
 
-  # Other versions read this message, so keep its format.
-  defp greet(node) do
-    _sent = Process.send({@name, node}, {:guarding, node()}, [:noconnect, :nosuspend])
-    :ok
-  end
-
   defp wake(state) do
-    if state.looks_left == 0, do: schedule_look()
-    %{state | looks_left: @quiet_looks}
+    if Node.list() != [] and topology() != nil do
+      if state.looks_left == 0, do: Process.send_after(self(), :look, @look_ms)
+      watch(%{state | looks_left: @looks})
+    else
+      watch(state)
+    end
   end
-
-  defp schedule_look do
-    _timer = Process.send_after(self(), :look, @tick_ms)
-    :ok
-  end
-
-  defp look(state, [] = _topologies), do: %{state | pairs: publish(%{}, nil)}
 
   # The events are about the whole VM, so only the first topology emits them.
-  defp look(state, [%{topology: topology} | _]) do
-    seen = for peer <- suspects(state), do: {peer, NameExchange.progress(peer)}
-    confirmed = for {peer, :done} <- seen, into: state.confirmed, do: peer
+  defp topology, do: List.first(Directory.repairing(:global))
 
-    pairs =
-      for {peer, progress} <- seen, progress not in [:done, :unconfirmed], into: %{} do
-        {peer, note(Map.get(state.pairs, peer, @new_pair), progress)}
-      end
-
-    %{state | pairs: pairs |> repair_one(topology) |> publish(topology), confirmed: confirmed}
-  end
-
-  defp suspects(state) do
-    %{working: working, forgotten: forgotten} = NameExchange.pending()
-    trusted = trusted(state)
-    unsure = Enum.filter(Node.list(), &(&1 in working or &1 not in trusted))
-    watched = Enum.filter(unsure, &is_map_key(state.pairs, &1))
-    Enum.uniq(forgotten ++ watched ++ Enum.take_random(unsure, @sample))
-  end
-
-  defp trusted(state) do
-    case Otp.global_names(node()) do
-      [] -> state.guarded
-      _names -> MapSet.intersection(state.guarded, state.confirmed)
-    end
-  end
-
-  defp note(pair, progress) do
-    same = if progress == pair.progress, do: pair.same + 1, else: 1
-    %{pair | looks: pair.looks + 1, progress: progress, same: same}
-  end
-
-  # One at a time, because an exchange also introduces other nodes to each other, which may settle their pairs.
-  defp repair_one(pairs, topology) do
-    case Enum.find(pairs, &due?/1) do
+  defp watch(state) do
+    case topology() do
       nil ->
-        pairs
+        Enum.reduce(Map.keys(state.pairs), state, &drop(&2, &1))
 
-      {peer, %{progress: {:stalled, here, there}} = pair} ->
-        NameExchange.restart(peer, here, there)
-        Event.emit(topology, {:global_repaired, %{node: peer}})
-        %{pairs | peer => %{pair | repairs: pair.repairs + 1, same: 0}}
+      entry ->
+        new = Enum.reject(Node.list(), &(is_map_key(state.pairs, &1) or &1 in state.done))
+        %{state | pairs: Enum.into(new, state.pairs, &{&1, start_pair(&1, entry)})}
     end
   end
 
-  # Both ends may notice a stall, and must not repair it at the same time. So the one with the greater name waits longer.
-  defp due?({peer, %{progress: {:stalled, _here, _there}} = pair}) do
-    pair.repairs < @max_repairs and pair.same >= if(node() < peer, do: 2, else: 4)
+  defp start_pair(peer, entry) do
+    # Other versions read this message, so keep its format.
+    _sent = Process.send({@name, peer}, {:guarding, node()}, [:noconnect, :nosuspend])
+    Pair.start_link(peer, entry.topology)
   end
 
-  defp due?({_peer, %{progress: :working}}), do: false
+  defp drop(state, peer) do
+    {pair, pairs} = Map.pop(state.pairs, peer)
+    if pair, do: Process.exit(pair, :kill)
 
-  defp publish(pairs, topology) do
-    for {peer} <- :ets.tab2list(__MODULE__), not is_map_key(pairs, peer) do
-      :ets.delete(__MODULE__, peer)
-    end
+    unfinished = Map.delete(state.unfinished, peer)
+    for silent? <- [true, false], do: :ets.delete(__MODULE__, stuck(peer, silent?))
+    if unfinished == %{}, do: :ets.delete_all_objects(__MODULE__)
 
-    for {peer, %{looks: @stuck_looks}} <- pairs do
-      :ets.insert(__MODULE__, {peer})
-      Event.emit(topology, stuck(peer))
-    end
-
-    pairs
+    %{state | pairs: pairs, unfinished: unfinished, done: MapSet.delete(state.done, peer)}
   end
 
-  defp stuck(node), do: {:global_stuck, %{node: node}}
+  defp roll_call(state) when state.unfinished == %{}, do: %{state | suspected: nil}
+
+  defp roll_call(state) do
+    overdue = for {peer, since} <- state.unfinished, now() - since >= @overdue_ms, do: peer
+    suspected = suspects(overdue)
+    publish(Enum.filter(suspected, &(&1 in state.suspected)))
+    Process.send_after(self(), :roll_call, @roll_call_ms)
+    %{state | suspected: suspected}
+  end
+
+  defp suspects([]), do: []
+
+  # One silent node holds up all exchanges, so the pairs aren't to blame then.
+  defp suspects([peer | _] = overdue) do
+    case NameExchange.silent(peer) do
+      [] -> Enum.map(overdue, &stuck(&1, false))
+      silent -> Enum.map(silent, &stuck(&1, true))
+    end
+  end
+
+  defp publish(events) do
+    for event <- warnings() -- events, do: :ets.delete(__MODULE__, event)
+
+    for event <- events, entry = topology(), :ets.insert_new(__MODULE__, {event}) do
+      Event.emit(entry.topology, event)
+    end
+  end
+
+  defp stuck(node, silent?), do: {:global_stuck, %{node: node, silent: silent?}}
+
+  defp now, do: System.monotonic_time(:millisecond)
 end

@@ -1,142 +1,171 @@
 defmodule NativeGossip.Repair.NameExchange do
   @moduledoc false
-  # When two nodes connect, `global` on both takes a lock, and they *exchange* their names. Until then, each may register a
-  # name that the other one has. This module tells how far that has come, and can start it again.
+  # When two nodes connect, `global` on both takes a lock on all nodes, and they *exchange* their names. Until then, each may
+  # register a name that the other one has. This module tells how far that has come, and can start it again.
 
-  alias NativeGossip.Otp
+  alias NativeGossip.Otp.Global
   alias NativeGossip.Topology.Deadline
 
-  @typedoc """
-    * `:done`: both ends have the other's names, or one of them isn't meant to
-    * `:working`: the exchange is under way, however slowly
-    * `:unconfirmed`: this end is done, and the peer doesn't answer
-    * `:stalled`: one end has forgotten the other, or is done but lacks a name. This has what this node and the peer think
-      of each other
-  """
-  @type progress ::
-          :done | :working | :unconfirmed | {:stalled, here :: opinion, there :: opinion}
+  @typedoc "What one end thinks of the other. It is also `:done` if it isn't meant to exchange names."
+  @type state :: :done | :working | :forgotten
 
-  @type opinion :: %{
-          state: :done | :working | :forgotten,
-          lacks: [term],
-          connection: integer | nil
+  @typedoc """
+  An exchange that won't go on by itself: one end has forgotten the other, or both are done and still a name is `lost`.
+  `ends` has the state of this node and of the peer, each with its ID for the connection.
+  """
+  @type stall :: %{
+          ends: [{state, integer | nil}],
+          lost: MapSet.t(Global.registration()),
+          lock: {:global, [pid]}
         }
 
+  @type progress :: :done | :working | {:stalled, stall}
+
   # In ms.
+  @answer_timeout 1_000
   @poll_ms 10
-  @call_timeout 1_000
 
-  @doc "Waits until this node has the names of these peers, unless they leave or never exchange any."
-  @spec await([node], timeout) :: :ok | :timeout
-  def await([], _timeout), do: :ok
+  # How often to try for the lock. Registrations may hold it most of the time.
+  @lock_tries 50
 
-  def await(peers, timeout) do
-    wait = fn -> peers |> awaited() |> Enum.filter(&takes_part?/1) |> poll() end
+  # How often to look whether a restarted exchange is over. `global` begins it after one to three seconds.
+  @exchange_polls 500
 
-    # A timeout of 0 still has to allow for one look.
-    case Deadline.within(max(timeout, @poll_ms), wait) do
-      :ok -> :ok
-      {:error, _reason} -> :timeout
-    end
-  end
+  @doc "What this node thinks of a connected one. This sends nothing."
+  @spec state(node) :: state
+  def state(peer), do: state(Global.view(node()), peer)
 
-  defp poll([]), do: :ok
+  defp state(nil, _peer), do: :done
 
-  defp poll(peers) do
-    Process.sleep(@poll_ms)
-    poll(awaited(peers))
-  end
-
-  defp awaited(peers), do: Enum.filter(unfinished(Otp.global_view(node())), &(&1 in peers))
-
-  defp takes_part?(peer), do: Otp.global_view(peer) != nil
-
-  defp unfinished(nil), do: []
-  defp unfinished(here), do: Node.list() -- here.done
-
-  @doc "The connected nodes that this node's `global` isn't done with. This sends nothing."
-  @spec pending() :: %{working: [node], forgotten: [node]}
-  def pending do
-    case view(node()) do
-      %{} = here ->
-        {working, forgotten} = Enum.split_with(unfinished(here), &(&1 in here.working))
-        %{working: working, forgotten: forgotten}
-
-      _off_or_busy ->
-        %{working: [], forgotten: []}
-    end
-  end
-
-  @doc "Asks both ends how far the exchange with a connected node is."
-  @spec progress(node) :: progress
-  def progress(peer) do
-    case view(node()) do
-      nil -> :done
-      :busy -> :working
-      here -> judge(peer, here, view(peer))
-    end
-  end
-
-  defp judge(_peer, _here, nil), do: :done
-  defp judge(peer, here, :busy), do: if(peer in here.done, do: :unconfirmed, else: :working)
-
-  defp judge(peer, here, there) do
-    {ours, theirs} = {opinion(here, peer), opinion(there, node())}
-
+  defp state(view, peer) do
     cond do
-      ours.state == :done and theirs.state == :done -> compare_names(peer, ours, theirs)
-      ours.state != :forgotten and theirs.state != :forgotten -> :working
-      # An exchange between other nodes may be about to introduce these two.
-      Enum.any?(here.lockers ++ there.lockers, &(&1 not in [node(), peer])) -> :working
-      true -> {:stalled, ours, theirs}
+      peer in view.done -> :done
+      peer in view.working -> :working
+      true -> :forgotten
     end
   end
 
-  defp opinion(view, node) do
-    state =
-      cond do
-        node in view.done -> :done
-        node in view.working -> :working
-        true -> :forgotten
+  @doc "The connected nodes that this one has forgotten. This sends nothing."
+  @spec forgotten() :: [node]
+  def forgotten do
+    case Deadline.within(@answer_timeout, fn -> Global.view(node()) end) do
+      {:error, _busy} -> []
+      view -> Enum.filter(Node.list(), &(state(view, &1) == :forgotten))
+    end
+  end
+
+  @doc """
+  Asks a peer how far the exchange is, and waits for its answer. Names come and go, so after an `earlier` stall, only
+  those count as lost that were lost then too.
+  """
+  @spec progress(node, earlier :: stall | nil) :: progress
+  def progress(peer, earlier) do
+    owners = [node(), peer]
+    before = Global.names(node(), owners)
+
+    with %{} = there <- Global.view(peer, owners),
+         %{} = here <- Global.view(node()) do
+      ours = {state(here, peer), here.connections[peer]}
+      theirs = {state(there, node()), there.connections[node()]}
+      stall = %{ends: [ours, theirs], lost: MapSet.new(), lock: Global.exchange_lock(here, there)}
+
+      case Keyword.keys(stall.ends) do
+        [:done, :done] -> judge_names(%{stall | lost: lost(owners, before, there)}, earlier)
+        states -> if :forgotten in states, do: {:stalled, stall}, else: :working
+      end
+    else
+      nil -> :done
+    end
+  end
+
+  defp judge_names(%{ends: ends} = stall, %{ends: ends} = earlier) do
+    judge_names(%{stall | lost: MapSet.intersection(stall.lost, earlier.lost)}, nil)
+  end
+
+  defp judge_names(stall, _other),
+    do: if(Enum.empty?(stall.lost), do: :done, else: {:stalled, stall})
+
+  # Counting is enough, unless names have changed meanwhile.
+  defp lost(owners, before, there) do
+    counts = for owner <- owners, do: MapSet.size(owned(before, owner))
+
+    if counts == there.counts and Global.names(node(), owners) == before do
+      MapSet.new()
+    else
+      compare_names(owners)
+    end
+  end
+
+  # This sends no more than an exchange does. Our own table is read before and after the peer's, to allow for changes.
+  defp compare_names([here, peer] = owners) do
+    [before, theirs, later] = for node <- [here, peer, here], do: Global.names(node, owners)
+    they_lack = before |> MapSet.intersection(later) |> owned(here) |> MapSet.difference(theirs)
+    we_lack = theirs |> owned(peer) |> MapSet.difference(MapSet.union(before, later))
+    MapSet.union(they_lack, we_lack)
+  end
+
+  defp owned(names, owner), do: MapSet.filter(names, fn {_name, pid} -> node(pid) == owner end)
+
+  @doc "The nodes whose `global` doesn't answer this node or the peer. Their exchange needs all of them."
+  @spec silent(peer :: node) :: [node]
+  def silent(peer) do
+    theirs =
+      case Deadline.within(@answer_timeout, fn -> Global.peers(peer) end) do
+        {:error, _timeout} -> []
+        nodes -> for node <- nodes, do: {peer, node}
       end
 
-    %{state: state, lacks: [], connection: view.connections[node]}
+    paths = for(node <- [node() | Node.list()], do: {node(), node}) ++ theirs
+    options = [max_concurrency: length(paths), timeout: @answer_timeout, on_timeout: :kill_task]
+    answers = Task.async_stream(paths, fn {from, to} -> Global.ping(from, to) end, options)
+    for {{_from, to}, {:exit, :timeout}} <- Enum.zip(paths, answers), uniq: true, do: to
   end
 
-  # A third node may introduce a peer whose names `global` has just dropped. It then counts as done without them.
-  defp compare_names(peer, ours, theirs) do
-    case Deadline.within(@call_timeout, fn -> {lacking(node(), peer), lacking(peer, node())} end) do
-      {:error, _timeout} -> :unconfirmed
-      {[], []} -> :done
-      {here, there} -> {:stalled, %{ours | lacks: here}, %{theirs | lacks: there}}
+  @doc """
+  Starts a stalled exchange again, if it can finish now, and returns whether it did. For about a second, the two lack each
+  other's names, and they lose their locks on each other.
+
+  The exchange can finish if all nodes answer and it gets their lock. So this takes that lock first, and keeps it on the
+  other nodes until the two need it: `global` only tries once a second, and would lose it to busy registrations.
+  """
+  @spec restart(node, stall) :: boolean
+  def restart(peer, stall) do
+    # If both ends restarted at once, each would keep cancelling the other's handshake. So they share a lock on one of them.
+    restart = fn -> take_lock(stall.lock, @lock_tries) and restart_locked(peer, stall) end
+
+    silent(peer) == [] and
+      :global.trans({__MODULE__, self()}, restart, [min(node(), peer)], 0) == true
+  end
+
+  defp restart_locked(peer, %{ends: [{_, id_here}, {_, id_there}] = ends, lock: lock} = stall) do
+    # The last holder of the lock may have introduced the two.
+    stalled? = match?({:stalled, %{ends: ^ends}}, progress(peer, stall))
+
+    if stalled? do
+      true = :global.del_lock(lock, [node(), peer])
+      :ok = Global.restart_exchange(peer, id_here, id_there)
+      await_end(peer, @exchange_polls)
+    end
+
+    true = :global.del_lock(lock)
+    stalled?
+  end
+
+  defp take_lock(_lock, 0), do: false
+
+  defp take_lock(lock, tries) do
+    with false <- :global.set_lock(lock, [node() | Node.list()], 0) do
+      Process.sleep(@poll_ms)
+      take_lock(lock, tries - 1)
     end
   end
 
-  # One name that `owner` has and `node` lacks, if there is any. The owner is asked again, since it may have just given it up.
-  defp lacking(node, owner) do
-    missing = unknown(Otp.global_names(owner), node)
-    Enum.take(missing -- unknown(missing, owner), 1)
-  end
-
-  defp unknown([], _node), do: []
-
-  defp unknown(names, node) do
-    pids = :erpc.call(node, :lists, :map, [&:global.whereis_name/1, names])
-    for {name, :undefined} <- Enum.zip(names, pids), do: name
-  end
-
-  @doc "Starts a stalled exchange again. For about a second, the two lack each other's names, and they lose their locks on each other."
-  @spec restart(node, here :: opinion, there :: opinion) :: :ok
-  def restart(peer, here, there) do
-    restart = fn -> Otp.restart_exchange(peer, here.connection, there.connection) end
-    _done_or_busy = Deadline.within(@call_timeout, restart)
-    :ok
-  end
-
-  defp view(node) do
-    case Deadline.within(@call_timeout, fn -> Otp.global_view(node) end) do
-      {:error, _timeout} -> :busy
-      view -> view
+  defp await_end(peer, polls) do
+    if polls > 0 and state(peer) != :done do
+      Process.sleep(@poll_ms)
+      await_end(peer, polls - 1)
+    else
+      :ok
     end
   end
 end

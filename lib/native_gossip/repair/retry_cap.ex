@@ -5,7 +5,11 @@ defmodule NativeGossip.Repair.RetryCap do
   #
   # A socket only has the cap while it retransmits, because Linux gives up sooner on a capped socket that *probes*, as one
   # does without a route or with a frozen peer: after 15 s, and after a second if it is closed and still has data to send.
+  #
+  # A closed port can't lift its cap. So each cap is a process that holds a duplicate of the socket. It lifts the cap and
+  # lets go of the socket as soon as the connection ends.
 
+  alias NativeGossip.Otp
   alias NativeGossip.Repair.TcpInfo
 
   @tcp 6
@@ -37,23 +41,41 @@ defmodule NativeGossip.Repair.RetryCap do
     end
   end
 
-  @doc "Caps a socket if it needs that now, and otherwise lifts our cap. Settings that aren't ours stay."
-  @spec adjust(port, capped :: settings) :: :ok
-  def adjust(port, capped) do
-    case read(port) do
-      {@untouched, true = _needs_cap?} -> set(port, capped)
-      {^capped, false = _needs_cap?} -> set(port, @untouched)
-      _right_or_not_ours -> :ok
+  @doc """
+  Caps a socket if it needs that now, and otherwise lifts our cap. Settings that aren't ours stay. Takes and returns the
+  process of the cap, or nil without one. It ends with the caller at the latest.
+  """
+  @spec adjust(cap :: pid | nil, sender :: port | pid, Otp.socket(), capped :: settings) ::
+          pid | nil
+  def adjust(cap, sender, socket, capped) do
+    case read(socket.port) do
+      {^capped, true = _needs_cap?} ->
+        cap
+
+      {@untouched, true = _needs_cap?} ->
+        :ok = lift(cap)
+        caller = self()
+        Process.spawn(fn -> hold(caller, sender, socket, capped) end, priority: :high)
+
+      _needless_or_not_ours ->
+        :ok = lift(cap)
+        nil
     end
   end
 
-  @spec lift(port, capped :: settings) :: :ok
-  def lift(port, capped) do
-    if match?({^capped, _needs_cap?}, read(port)), do: set(port, @untouched), else: :ok
+  @doc "Returns when the cap is lifted."
+  @spec lift(cap :: pid | nil) :: :ok
+  def lift(nil), do: :ok
+
+  def lift(cap) do
+    monitor = Process.monitor(cap)
+    send(cap, :lift)
+    receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
   end
 
   @doc "Whether the cap helps a socket now. With a long round trip, it would make the socket repeat data that isn't lost."
-  @spec suits?(TcpInfo.t()) :: boolean
+  @spec suits?(TcpInfo.t() | nil) :: boolean
+  def suits?(nil), do: false
   def suits?(info), do: info.retransmits > 0 and info.timeout_ms <= div(@cap, 2)
 
   defp read(port) do
@@ -71,17 +93,33 @@ defmodule NativeGossip.Repair.RetryCap do
         # A timeout of ours would override the one that the user's keepalive settings give.
         {{timeout, cap}, not keepalive? and suits?(TcpInfo.parse(info))}
 
-      _closed ->
+      _closed_or_odd ->
         nil
     end
   end
 
+  defp raw(option, size), do: {:raw, @tcp, option, size}
+
   # The cap is never in force without the timeout.
-  defp set(port, {timeout, cap} = settings) do
-    options = [raw(@user_timeout, <<timeout::32-native>>), raw(@rto_max, <<cap::32-native>>)]
-    in_order = if settings == @untouched, do: Enum.reverse(options), else: options
-    Enum.each(in_order, &:inet.setopts(port, [&1]))
+  defp hold(caller, sender, socket, {timeout, cap}) do
+    _ = Process.monitor(caller)
+    _ = :erlang.monitor(if(is_port(sender), do: :port, else: :process), sender)
+
+    with {:ok, duplicate} <- Otp.duplicate(socket),
+         :ok <- replace(duplicate, @user_timeout, 0, timeout) do
+      if replace(duplicate, @rto_max, @linux_cap, cap) == :ok do
+        receive do: (_lift_or_down -> :ok)
+      end
+
+      _ = replace(duplicate, @rto_max, cap, @linux_cap)
+      replace(duplicate, @user_timeout, timeout, 0)
+    end
   end
 
-  defp raw(option, value_or_size), do: {:raw, @tcp, option, value_or_size}
+  defp replace(duplicate, option, old, new) do
+    case :socket.getopt_native(duplicate, {@tcp, option}, :integer) do
+      {:ok, ^old} -> :socket.setopt_native(duplicate, {@tcp, option}, new)
+      _not_ours_or_odd -> :error
+    end
+  end
 end

@@ -8,7 +8,8 @@ defmodule NativeGossip.Repair.Sockets do
   # | is being ended, with TLS | blocks its sender (`Otp.ignores_exit?/1`), and with it net_kernel or the peer's next dial | kills the sender |
   # | has ended | keeps sending for a quarter of an hour, and the VM can't stop | drops the unsent data |
   #
-  # The last two lose messages, so they only happen to a socket that has stopped making progress.
+  # The last two lose messages, so they only happen to a socket that has stopped making progress. Only Linux shows
+  # that, so elsewhere this process changes nothing.
 
   use GenServer
 
@@ -20,52 +21,36 @@ defmodule NativeGossip.Repair.Sockets do
   @cap_tick 2_000
   @ending_tick 250
 
-  # After `Cut` has disconnected a node, net_kernel blocks until the sender exits. So for a while, the ticks are quick.
-  @cut_tick 5
-  @cut_lasts 1_000
-
   # When the topology stops, this is long enough to tell a dead host from a slow one.
   @last_wait 3_000
+  @last_tick 5
 
   # `open` and `ended` map the sender of each connection (`Distribution.senders/0`) to what is known about it. `socket` is nil
-  # for an unknown carrier, and `ending_since` is when the connection was first seen to end.
+  # for an unknown carrier, and `cap` is the process of its `RetryCap`.
   @enforce_keys [:capped, :capped_at]
   defstruct @enforce_keys ++ [open: %{}, ended: %{}]
 
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
-  @doc "Says that a connection is dead and about to be cut. If it ends within a second, its socket gets no more time."
-  @spec expect_cut(Entry.t(), sender :: port | pid) :: :ok
-  def expect_cut(entry, sender) do
-    GenServer.cast(Entry.process(entry, :sockets), {:cut, sender})
-  end
-
   @impl true
-  def init(entry) do
+  def init(_entry) do
     # So that terminate/2 is called.
     Process.flag(:trap_exit, true)
     Process.flag(:priority, :high)
-    Entry.put_process(entry, :sockets, self())
     :ok = :net_kernel.monitor_nodes(true, node_type: :all)
     {:ok, %__MODULE__{capped: RetryCap.settings(), capped_at: now()}, 0}
   end
 
   @impl true
-  def handle_cast({:cut, sender}, state) do
-    open = Map.replace_lazy(state.open, sender, &%{&1 | cut_until: now() + @cut_lasts})
-    {:noreply, %{state | open: open}, 0}
-  end
-
-  @impl true
   def handle_info(_timeout_or_change, state) do
-    state = state |> follow() |> free_senders() |> sweep(&stalled?/1) |> adjust_caps()
+    state = state |> follow() |> free_senders() |> sweep(&TcpInfo.stalled?/1) |> adjust_caps()
     {:noreply, state, tick(state)}
   end
 
   @impl true
   def terminate(_reason, state) do
-    each_port(state, &RetryCap.lift/2)
+    for {_sender, connection} <- state.open, do: RetryCap.lift(connection.cap)
     finish(follow(state), now() + @last_wait)
   end
 
@@ -74,14 +59,13 @@ defmodule NativeGossip.Repair.Sockets do
     state = sweep(state, &dead?/1)
 
     if state.ended != %{} and now() < deadline do
-      Process.sleep(@cut_tick)
+      Process.sleep(@last_tick)
       finish(state, deadline)
     end
   end
 
   defp tick(state) do
     cond do
-      Enum.any?(Map.values(state.open), &cut?/1) -> @cut_tick
       state.ended != %{} or Enum.any?(Map.keys(state.open), &is_pid/1) -> @ending_tick
       state.open != %{} and state.capped != nil -> @cap_tick
       true -> :infinity
@@ -95,51 +79,34 @@ defmodule NativeGossip.Repair.Sockets do
 
     new =
       for sender <- senders, not is_map_key(open, sender), into: %{} do
-        {sender, %{socket: Otp.socket(sender), ending_since: nil, cut_until: now()}}
+        {sender, %{socket: Otp.socket(sender), cap: nil}}
       end
 
-    ended = Map.new(ended, fn {sender, connection} -> {sender, ending(connection)} end)
     %{state | open: Map.merge(open, new), ended: Map.merge(state.ended, ended)}
   end
 
-  defp ending(connection), do: %{connection | ending_since: connection.ending_since || now()}
-
   defp free_senders(state) do
-    blocked =
-      for {sender, connection} <- state.open,
-          is_pid(sender),
-          Otp.ignores_exit?(sender),
-          into: %{} do
-        {sender, ending(connection)}
-      end
-
-    for {sender, connection} <- blocked, dead?(connection), do: Process.exit(sender, :kill)
-    %{state | open: Map.merge(state.open, blocked)}
-  end
-
-  defp sweep(state, give_up?) do
-    sending = Map.filter(state.ended, fn {_sender, ended} -> Otp.open?(ended.socket) end)
-    dropped = Map.filter(sending, fn {_sender, ended} -> give_up?.(ended) end)
-    for {_sender, ended} <- dropped, do: Otp.abort(ended.socket)
-    %{state | ended: Map.drop(sending, Map.keys(dropped))}
-  end
-
-  # While nothing waits for a socket, it has to be stalled, so a host that doesn't answer gets time to come back.
-  defp stalled?(connection) do
-    case info(connection) do
-      # Only Linux shows a socket's progress.
-      nil -> cut?(connection) or now() - connection.ending_since >= TcpInfo.patience()
-      info -> cut?(connection) or TcpInfo.stalled?(info)
+    for {sender, connection} <- state.open,
+        is_pid(sender) and Otp.ignores_exit?(sender),
+        info = info(connection),
+        dead?(info) do
+      Process.exit(sender, :kill)
     end
+
+    state
   end
 
-  # If something waits for it, a host that doesn't answer is enough.
-  defp dead?(connection) do
-    info = info(connection)
-    stalled?(connection) or (info != nil and TcpInfo.unanswered?(info))
+  # A socket without `info` has closed, or its progress can't be seen. Either way, there is nothing more to do.
+  defp sweep(state, give_up?) do
+    sending = for {sender, ended} <- state.ended, info = info(ended), do: {sender, info}
+    {dropped, kept} = Enum.split_with(sending, fn {_sender, info} -> give_up?.(info) end)
+    for {sender, _info} <- dropped, do: Otp.abort(state.ended[sender].socket)
+    %{state | ended: Map.take(state.ended, Enum.map(kept, &elem(&1, 0)))}
   end
 
-  defp cut?(connection), do: now() < connection.cut_until
+  # While nothing waits for a socket, it has to be stalled, so a host that doesn't answer gets time to come back. If
+  # something waits for it, such a host is enough.
+  defp dead?(info), do: TcpInfo.stalled?(info) or TcpInfo.unanswered?(info)
 
   defp info(%{socket: socket}) do
     with {level, option, size} <- TcpInfo.option(),
@@ -151,19 +118,17 @@ defmodule NativeGossip.Repair.Sockets do
   end
 
   defp adjust_caps(state) do
-    if now() - state.capped_at >= @cap_tick do
-      each_port(state, &RetryCap.adjust/2)
-      %{state | capped_at: now()}
+    if state.capped != nil and now() - state.capped_at >= @cap_tick do
+      %{state | open: Map.new(state.open, &adjust_cap(&1, state.capped)), capped_at: now()}
     else
       state
     end
   end
 
-  defp each_port(%{capped: nil}, _function), do: :ok
+  defp adjust_cap({_sender, %{socket: nil}} = unknown, _capped), do: unknown
 
-  defp each_port(state, function) do
-    for {_sender, %{socket: %{port: port}}} <- state.open, do: function.(port, state.capped)
-    :ok
+  defp adjust_cap({sender, %{cap: cap, socket: socket} = connection}, capped) do
+    {sender, %{connection | cap: RetryCap.adjust(cap, sender, socket, capped)}}
   end
 
   defp now, do: System.monotonic_time(:millisecond)

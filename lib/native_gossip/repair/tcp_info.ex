@@ -28,8 +28,9 @@ defmodule NativeGossip.Repair.TcpInfo do
   @spec option() :: {6, 11, 76} | nil
   def option, do: if(:os.type() == {:unix, :linux}, do: {6, 11, 76})
 
-  @spec parse(binary) :: t
-  def parse(<<_state, _congestion, retransmits, probes, _::binary-4, numbers::binary>>) do
+  @doc "Returns nil if the answer is too short, as under an emulator."
+  @spec parse(binary) :: t | nil
+  def parse(<<_state, _congestion, retransmits, probes, _::binary-4, numbers::binary-68>>) do
     [sent_ms, _, _, answered_ms, _, _, round_trip_us, variation_us] =
       Enum.drop(for(<<number::32-native <- numbers>>, do: number), 9)
 
@@ -42,6 +43,8 @@ defmodule NativeGossip.Repair.TcpInfo do
     }
   end
 
+  def parse(_odd), do: nil
+
   @doc "Whether the other host has stopped answering. The host of a frozen node still does."
   @spec unanswered?(t) :: boolean
   def unanswered?(info), do: info.retransmits + info.probes >= @tries_of_a_dead_host
@@ -51,7 +54,4 @@ defmodule NativeGossip.Repair.TcpInfo do
   def stalled?(info) do
     info.sent_ms >= @patience or (unanswered?(info) and info.answered_ms >= @patience)
   end
-
-  @spec patience() :: 10_000
-  def patience, do: @patience
 end

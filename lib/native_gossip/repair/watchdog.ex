@@ -1,7 +1,12 @@
 defmodule NativeGossip.Repair.Watchdog do
   @moduledoc false
-  # Finds connections that Erlang still lists although they are dead: those that use an address which this host has
-  # replaced, those to a host that has rebooted, and with `down_after`, those without a sign of life.
+  # Finds connections that Erlang still lists although they are dead.
+  #
+  # | a connection | with the option |
+  # |---|---|
+  # | that uses an address which this host has replaced | `repair: [:address]` |
+  # | to a host that has rebooted | `repair: [:sockets]` |
+  # | without a sign of life | `down_after` |
 
   use GenServer
 
@@ -29,24 +34,12 @@ defmodule NativeGossip.Repair.Watchdog do
 
   @impl true
   def handle_cast({:addresses_replaced, %{addresses: lost}}, %{entry: entry} = state) do
-    # Hidden nodes that send no heartbeats are consoles and tools, so their connections are left alone.
-    hidden_peers = Enum.filter(Node.list(:hidden), &(Native.place(entry.native, "#{&1}") != nil))
-
-    for {node, socket} <- Distribution.sockets(Node.list() ++ hidden_peers),
-        local_address(socket) in lost do
-      Cut.start(entry, node, :new_address, 0)
-    end
-
+    if :address in entry.options.repair, do: cut_connections_from(entry, lost)
     {:noreply, state}
   end
 
-  # The peer seems to have restarted, so this sends it a message. A host that has rebooted answers with a TCP reset, which
-  # ends the old connection. A node that still runs drops the message, because no process has this name.
   def handle_cast({:connection_doubted, %{node: name}}, state) do
-    for node <- Node.list(:connected), Atom.to_string(node) == name do
-      Process.send({__MODULE__, node}, :doubted, [:noconnect, :nosuspend])
-    end
-
+    if :sockets in state.entry.options.repair, do: provoke_reset(name)
     {:noreply, state}
   end
 
@@ -68,6 +61,24 @@ defmodule NativeGossip.Repair.Watchdog do
   end
 
   def handle_info(_stray, state), do: {:noreply, state}
+
+  defp cut_connections_from(entry, addresses) do
+    # Hidden nodes that send no heartbeats are consoles and tools, so their connections are left alone.
+    hidden_peers = Enum.filter(Node.list(:hidden), &(Native.place(entry.native, "#{&1}") != nil))
+
+    for {node, socket} <- Distribution.sockets(Node.list() ++ hidden_peers),
+        local_address(socket) in addresses do
+      Cut.start(entry, node, :new_address, 0)
+    end
+  end
+
+  # The peer seems to have restarted, so this sends it a message. A host that has rebooted answers with a TCP reset, which
+  # ends the old connection. A node that still runs drops the message, because no process has this name.
+  defp provoke_reset(name) do
+    for node <- Node.list(:connected), Atom.to_string(node) == name do
+      Process.send({__MODULE__, node}, :doubted, [:noconnect, :nosuspend])
+    end
+  end
 
   # Returns the silence that the next tick adds to. A cut resets it, so if the topology's `disconnect` refuses, it is called
   # again after another `down_after`.

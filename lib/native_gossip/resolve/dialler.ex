@@ -150,7 +150,7 @@ defmodule NativeGossip.Resolve.Dialler do
   # fails, `global` cuts other connections. So the search repeats for as long as `global` expects the node. There is none
   # for other nodes: a call to one that is gone would wait for all peers, including frozen ones.
   defp search(target) do
-    if Otp.global_expects?(String.to_existing_atom(node_name(target))) do
+    if Otp.Global.expects?(String.to_existing_atom(node_name(target))) do
       with {:error, _unheard} <- by_new_heartbeat(target),
            {:error, _unknown} <- Hearsay.ask(node_name(target), &by_place(target, &1, nil)) do
         Process.sleep(@search_pause)

@@ -49,6 +49,10 @@ defmodule NativeGossip.Topology.Directory do
   @spec resolving() :: [Entry.t()]
   def resolving, do: Enum.filter(all(), & &1.options.resolve)
 
+  @doc "The running topologies that want this repair."
+  @spec repairing(Options.Schema.repair()) :: [Entry.t()]
+  def repairing(repair), do: Enum.filter(all(), &(repair in &1.options.repair))
+
   @spec find!(topology :: term | pid) :: Entry.t()
   def find!(wanted) do
     entries = all()

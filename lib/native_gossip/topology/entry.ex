@@ -43,7 +43,7 @@ defmodule NativeGossip.Topology.Entry do
           dials: :ets.tid()
         }
 
-  @type role :: :loop | :reporter | :watchdog | :sockets | :prober
+  @type role :: :loop | :reporter | :watchdog | :prober
 
   @doc "Creates the entry of the calling strategy."
   @spec new(State.t(), Native.t(), Options.t(), [Event.t()]) :: t

@@ -1,0 +1,147 @@
+defmodule NativeGossip.Otp.Global do
+  @moduledoc false
+  # The part of `Otp` that is about `global`. Other nodes needn't have this library. Questions to them have no timeout, and
+  # are only asked over a connection that exists.
+
+  import NativeGossip.Otp, only: [or_else: 2]
+
+  @typedoc """
+  What one node's `global` is doing.
+
+    * `done`: the nodes with which it has exchanged names
+    * `working`: those with which it is doing that, however slowly
+    * `connections`: its ID for the connection to each node
+    * `locker`: the process that takes the lock for its exchanges
+    * `counts`: how many names it has of each owner that was asked for
+  """
+  @type view :: %{
+          done: [node],
+          working: [node],
+          connections: %{node => integer},
+          locker: pid,
+          counts: [non_neg_integer]
+        }
+
+  @type registration :: {name :: term, pid}
+
+  @server :global_name_server
+
+  # `global` forgets a lost connection when a timer of this length runs out. So the time left on it gives the loss's age.
+  @loss_kept_ms 3_600_000
+
+  # In ms. `global` blocks while it sends to a full connection, so a call to it needs a short timeout.
+  @timeout 500
+
+  # The version of `global`'s protocol that this module was written for.
+  @protocol 8
+
+  @doc "Whether `global` counts this node as part of the cluster. If a dial to it fails, `global` cuts other connections."
+  @spec expects?(node) :: boolean
+  def expects?(node) do
+    or_else(false, fn -> node in GenServer.call(@server, :get_known, @timeout) end)
+  end
+
+  @doc "Each recent report to `global` that one node has lost another."
+  @spec losses() :: [%{reporter: node, lost: node, age_ms: integer}]
+  def losses do
+    or_else([], fn ->
+      for {{reporter, lost}, {_, _, timer}} <- :ets.tab2list(:global_lost_connections) do
+        left_ms = Process.read_timer(timer) || 0
+        %{reporter: reporter, lost: lost, age_ms: @loss_kept_ms - left_ms}
+      end
+    end)
+  end
+
+  @doc "The view of a node's `global`, or nil if that isn't meant to know all nodes (`connect_all false`, global groups)."
+  @spec view(node, owners :: [node]) :: view | nil
+  def view(node, owners \\ []) do
+    counting = for owner <- owners, do: {:ets, :select_count, [:global_names, match(owner, true)]}
+    questions = [protocol(), {:global_group, :group_configured, []}, {:global, :info, []}]
+
+    or_else(nil, fn ->
+      [@protocol, false = _groups?, state | counts] = ask(node, questions ++ counting)
+
+      {:state, {:conf, true = _connect_all, _}, %{} = known, synced, resolvers, _, _, locker, _,
+       _, _} = state
+
+      %{
+        done: Enum.filter(synced, &is_map_key(known, &1)),
+        working: Enum.map(resolvers, fn {other, _tag, _resolver} -> other end),
+        connections: for({{:connection_id, other}, id} <- known, into: %{}, do: {other, id}),
+        locker: locker,
+        counts: counts
+      }
+    end)
+  end
+
+  @doc "The names that a node has for processes on the `owners`, once its `global` has read the messages that wait for it."
+  @spec names(node, owners :: [node]) :: MapSet.t(registration)
+  def names(node, owners) do
+    spec = Enum.flat_map(owners, &match(&1, {{:"$1", :"$2"}}))
+
+    or_else(MapSet.new(), fn ->
+      [@protocol, names] = ask(node, [protocol(), {:ets, :select, [:global_names, spec]}])
+      MapSet.new(names)
+    end)
+  end
+
+  defp match(owner, result) do
+    [{{:"$1", :"$2", :_, :_}, [{:==, {:node, :"$2"}, {:const, owner}}], [result]}]
+  end
+
+  @doc "The nodes that a node is connected to."
+  @spec peers(node) :: [node]
+  def peers(node), do: or_else([], fn -> hd(ask(node, [{:erlang, :nodes, []}])) end)
+
+  @doc "Returns when `global` on `to` has answered the node `from`, or when one of them is gone."
+  @spec ping(from :: node, to :: node) :: :ok
+  def ping(from, to) do
+    or_else(:ok, fn ->
+      true = from != node() or connected?(to)
+      _ = ask(from, [{:erpc, :call, [to | Tuple.to_list(protocol())]}])
+      :ok
+    end)
+  end
+
+  @doc "The lock that these two take on all nodes for their exchange. Several processes can hold it at once."
+  @spec exchange_lock(view, view) :: {:global, [pid]}
+  def exchange_lock(here, there), do: {:global, Enum.sort([here.locker, there.locker])}
+
+  @doc """
+  Makes `global` on this node and on a peer forget each other, and exchange their names again. These are the messages with
+  which `global_group` takes a connected node out and back in. `global` ignores them unless they have its ID for the
+  connection.
+  """
+  @spec restart_exchange(peer :: node, id_here :: integer | nil, id_there :: integer | nil) :: :ok
+  def restart_exchange(peer, id_here, id_there) do
+    # Each end has to forget the other before that one starts again, which the order of these messages ensures. After a
+    # failed dial, `global` has forgotten the ID too.
+    restart = fn ->
+      for change <- [:group_nodedown, :group_nodeup] do
+        message = {change, node(), id_there || :not_connected}
+
+        with :ok <- Process.send({@server, peer}, message, [:noconnect]) do
+          send(@server, {change, peer, id_here || :not_connected})
+        end
+      end
+    end
+
+    # Stopping halfway would leave the two apart, so this runs on even if the caller is killed.
+    {_pid, monitor} = spawn_monitor(restart)
+    receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
+  end
+
+  defp protocol, do: {:gen_server, :call, [@server, :get_protocol_version, :infinity]}
+
+  # Makes several calls on a node, in one round trip. Unlike a message, the answer of `:erpc` never makes that node dial.
+  defp ask(node, calls) do
+    functions =
+      for {module, name, list} <- calls, do: Function.capture(module, name, length(list))
+
+    arguments = for {_module, _name, list} <- calls, do: list
+    true = connected?(node)
+    :erpc.call(node, :lists, :zipwith, [&:erlang.apply/2, functions, arguments])
+  end
+
+  defp connected?(node), do: node in Node.list([:this, :visible])
+end
