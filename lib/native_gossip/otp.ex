@@ -146,7 +146,7 @@ defmodule NativeGossip.Otp do
     {:tls_error, reason}
   end
 
-  # With a shared key, this is all that a client learns if the server has another one.
+  # A server may also close without an alert.
   def setup_failure({:ssl_connect_failed, _, _, {:error, :closed}}), do: {:tls_closed, :closed}
 
   def setup_failure({_step, {:error, {:tls_alert, {_, text}}}}), do: {:tls_alert, text}

@@ -4,22 +4,51 @@ defmodule NativeGossip.EncryptionTest do
 
   alias NativeGossip.Dev.{Await, Beam, Lan, OsProcess, Patience}
   alias NativeGossip.Dev.Network.Host
-  alias NativeGossip.Test.{Capture, Release}
+  alias NativeGossip.Test.{Capture, Manual, Release}
 
-  @key String.duplicate("0a1b", 16)
-  @other_key String.duplicate("2c3d", 16)
+  @page "docs/encryption.md"
+  @cookie "the-cookie-of-this-test"
+
+  # The lines that `mix release.init` offers. The path of this release has a space.
+  @heart ~S"""
+  case $RELEASE_COMMAND in
+    daemon*)
+      export HEART_COMMAND="'$RELEASE_ROOT/bin/$RELEASE_NAME' $RELEASE_COMMAND"
+      export ELIXIR_ERL_OPTIONS="-heart"
+      ;;
+  esac
+  """
 
   setup_all do
     folder = Path.expand("tmp/encrypted release")
     File.rm_rf!(folder)
     on_exit(fn -> File.rm_rf!(folder) end)
-    File.mkdir_p!(Path.join(folder, "rel/overlays"))
 
-    blocks = Regex.scan(~r/^```\w+\n([%#] (rel\S+)\n.*?)^```/ms, File.read!("docs/encryption.md"))
-    for [_, text, file] <- blocks, do: File.write!(Path.join(folder, file), text)
-    File.write!(Path.join(folder, "rel/vm.args.eex"), Enum.join(Lan.resolve_flag(), " "))
+    for {file, text} <- [
+          {"rel/overlays/tls.conf", Manual.block(@page, "rel/overlays/tls.conf")},
+          {"rel/env.sh.eex", @heart <> Manual.block(@page, "rel/env.sh.eex")},
+          {"rel/vm.args.eex", Enum.join(Lan.resolve_flag(), " ")}
+        ] do
+      File.mkdir_p!(Path.dirname(Path.join(folder, file)))
+      File.write!(Path.join(folder, file), text)
+    end
 
-    %{folder: folder, program: Release.program(Release.make(folder))}
+    [pem, other_pem] = for name <- ~w(ours other), do: make_pem(Path.join(folder, name))
+
+    %{
+      folder: folder,
+      pem: pem,
+      other_pem: other_pem,
+      program: Release.program(Release.make(folder))
+    }
+  end
+
+  defp make_pem(folder) do
+    File.mkdir_p!(folder)
+    options = [cd: folder, env: [{"LD_LIBRARY_PATH", nil}], stderr_to_stdout: true]
+    {_, 0} = System.cmd("sh", ["-c", Manual.block(@page, "in a shell")], options)
+    ["cluster.pem"] = File.ls!(folder)
+    Path.join(folder, "cluster.pem")
   end
 
   # Each host only knows its own name, as in a container.
@@ -30,31 +59,32 @@ defmodule NativeGossip.EncryptionTest do
     Host.with_hosts_file(host, file)
   end
 
-  defp environment(host, key) do
+  defp environment(host, pem) do
     [
       {"ERL_AFLAGS", "-start_epmd false"},
       {"GOSSIP_SECRET", "the secret of this test"},
-      {"RELEASE_COOKIE", key},
+      {"CLUSTER_PEM", pem},
+      {"RELEASE_COOKIE", @cookie},
       {"RELEASE_NODE", "app@room#{host.number}"},
       {"TERM", "xterm"}
     ]
   end
 
-  defp open(host, key, command) do
+  defp open(host, pem, command) do
     [enter | arguments] = host.enter ++ command
-    port = OsProcess.open(enter, arguments, environment(host, key), [:stderr_to_stdout])
+    port = OsProcess.open(enter, arguments, environment(host, pem), [:stderr_to_stdout])
     {:os_pid, os_pid} = Port.info(port, :os_pid)
     on_exit(fn -> OsProcess.kill(os_pid) end)
     port
   end
 
-  defp run(context, host, key, arguments) do
+  defp run(context, host, pem, arguments) do
     [enter | arguments] = host.enter ++ [context.program | arguments]
-    System.cmd(enter, arguments, env: environment(host, key), stderr_to_stdout: true)
+    System.cmd(enter, arguments, env: environment(host, pem), stderr_to_stdout: true)
   end
 
-  defp await_rpc(context, host, key, code, text) do
-    ask = fn -> elem(run(context, host, key, ["rpc", "IO.puts(#{code})"]), 0) end
+  defp await_rpc(context, host, pem, code, text) do
+    ask = fn -> elem(run(context, host, pem, ["rpc", "IO.puts(#{code})"]), 0) end
     Await.until("#{code} has #{inspect(text)}", ask, &(&1 =~ text), within: 120_000)
   end
 
@@ -75,50 +105,127 @@ defmodule NativeGossip.EncryptionTest do
 
   test "two hosts connect, rpc and remote work, and a capture shows no message", context do
     [one, _two] = hosts = Enum.map(1..2, &host(context, &1))
-    for host <- hosts, do: open(host, @key, [context.program, "start"])
-    await_rpc(context, one, @key, "inspect(Node.list())", "[:app@room2]")
+    for host <- hosts, do: open(host, context.pem, [context.program, "start"])
+    await_rpc(context, one, context.pem, "inspect(Node.list())", "[:app@room2]")
 
     recorder = Lan.beam(one, name: nil)
     :ok = Beam.call(recorder, Capture, :start, [])
     call = ~S|:erpc.call(:app@room2, String, :upcase, ["in confidence"])|
     control = ~S|:gen_udp.send(elem(:gen_udp.open(0), 1), {10, 77, 0, 2}, 9, "in the open")|
-    await_rpc(context, one, @key, "[#{call}, inspect(#{control})]", "IN CONFIDENCE")
+    await_rpc(context, one, context.pem, "[#{call}, inspect(#{control})]", "IN CONFIDENCE")
 
     frames = Beam.call(recorder, Capture, :take, [])
     assert frames =~ "in the open"
     refute frames =~ ~r/in confidence/i
 
+    nested = ~s|elem(System.cmd(#{inspect(context.program)}, ["rpc", "IO.write(6 * 7)"]), 0)|
+    await_rpc(context, one, context.pem, nested, ~r/\A42\n/)
+
     # A remote shell needs a terminal.
-    shell = open(one, @key, ["script", "-qc", "'#{context.program}' remote", "/dev/null"])
+    shell = open(one, context.pem, ["script", "-qc", "'#{context.program}' remote", "/dev/null"])
     await_output(shell, "iex(app@room1)")
     Port.command(shell, "Node.list()\n")
     await_output(shell, ":app@room2")
   end
 
-  test "another key and a node without TLS are refused, and no log shows a key", context do
+  test "rpc works after a restart by heart", context do
+    host = host(context, 1)
+    {_, 0} = run(context, host, context.pem, ["daemon"])
+
+    first = String.trim(await_rpc(context, host, context.pem, "System.pid()", ~r/\A\d+\n/))
+    OsProcess.kill(String.to_integer(first))
+
+    carrier =
+      ~s|inspect({System.pid() != "#{first}", :init.get_argument(:proto_dist) == {:ok, [[~c"inet_tls"]]}})|
+
+    await_rpc(context, host, context.pem, carrier, "{true, true}")
+    {_, 0} = run(context, host, context.pem, ["stop"])
+  end
+
+  test "the console and the map attach from the project's folder", context do
+    host = host(context, 1)
+    open(host, context.pem, [context.program, "start"])
+    await_rpc(context, host, context.pem, "NativeGossip.status(:lan)", "0 peers")
+
+    [_title, _pem, flags, console, map] =
+      @page
+      |> Manual.block("in your project")
+      |> String.replace("my_app@kitchen", "app@room1")
+      |> String.split("\n", trim: true)
+
+    flags =
+      String.replace(flags, "rel/overlays/tls.conf", "'#{context.folder}/rel/overlays/tls.conf'")
+
+    shell = open(host, context.pem, ["script", "-qc", "#{flags}; #{console}", "/dev/null"])
+    await_output(shell, "iex(app@room1)")
+
+    task = open(host, context.pem, ["env", "MIX_ENV=test", "sh", "-c", "#{flags}; #{map}"])
+    await_output(task, "lan: 1 node, 1 answered")
+  end
+
+  # These check nothing themselves, so only the recipe can refuse them.
+  defp stranger(context, host, name, options) do
+    options = Keyword.merge([verify: :verify_none, versions: [:"tlsv1.3"]], options)
+    options = Keyword.replace_lazy(options, :certfile, &to_charlist/1)
+    file = Path.join(context.folder, "#{name}.conf")
+    File.write!(file, :io_lib.format("~p.", [[server: options, client: options]]))
+    args = ["-proto_dist", "inet_tls", "-ssl_dist_optfile", file]
+    Lan.beam(%{host | address: "room1"}, name: name, cookie: @cookie, args: args)
+  end
+
+  test "only the same file with TLS 1.3 is let in, whichever side dials", context do
+    host = host(context, 1)
+    open(host, context.pem, [context.program, "start"])
+    await_rpc(context, host, context.pem, "node()", "app@room1")
+
+    [control | refused] = [
+      stranger(context, host, "control", certfile: context.pem),
+      stranger(context, host, "other_file", certfile: context.other_pem),
+      stranger(context, host, "no_certificate", []),
+      stranger(context, host, "tls12", certfile: context.pem, versions: [:"tlsv1.2"]),
+      Lan.beam(%{host | address: "room1"}, name: "plain", cookie: @cookie)
+    ]
+
+    dial =
+      &await_rpc(context, host, context.pem, "Node.connect(#{inspect(&1.name)})", ~r/true|false/)
+
+    for beam <- refused do
+      assert {beam.name, Beam.call(beam, Node, :connect, [:app@room1])} == {beam.name, false}
+      assert {beam.name, dial.(beam)} == {beam.name, "false\n"}
+    end
+
+    assert dial.(control) == "true\n"
+    assert Beam.call(control, Node, :disconnect, [:app@room1])
+    assert Beam.call(control, Node, :connect, [:app@room1])
+  end
+
+  test "the status names another file and a node without TLS, and no log shows the key",
+       context do
     [one, two, three] = Enum.map(1..3, &host(context, &1))
 
     ports =
-      for {host, key} <- [{one, @key}, {two, @other_key}],
-          do: open(host, key, [context.program, "start"])
+      for {host, pem} <- [{one, context.pem}, {two, context.other_pem}],
+          do: open(host, pem, [context.program, "start"])
 
-    plain = three |> Lan.room(cookie: @key) |> Lan.child(cluster: "my_app")
+    three |> Lan.room(cookie: @cookie) |> Lan.child(cluster: "my_app")
 
     status = "NativeGossip.status(:lan)"
-    await_rpc(context, one, @key, status, ~r/\[tls_both\].*room2.*key/)
-    assert await_rpc(context, one, @key, status, ~r/\[tls_here\].*room3/) =~ "0 peers connected"
-    assert Beam.connected(plain) == []
+    await_rpc(context, one, context.pem, status, ~r/\[tls_both\].*room2.*PEM files/)
+
+    assert await_rpc(context, one, context.pem, status, ~r/\[tls_here\].*room3/) =~
+             "0 peers connected"
 
     log = Enum.map_join(ports, &output/1)
     assert log =~ "[tls_both]"
-    refute String.contains?(log, [@key, @other_key])
+    [_begin, key | _] = String.split(File.read!(context.pem), "\n")
+    refute String.contains?(log, [key, "PrivateKey", @cookie])
   end
 
-  test "a missing or short key stops the start, but not eval", context do
+  test "without a file that has a key, only eval runs", context do
     host = host(context, 1)
 
-    for key <- [nil, "short"] do
-      assert {"RELEASE_COOKIE is the key for TLS" <> _, 1} = run(context, host, key, ["start"])
+    for pem <- [nil, "/missing.pem", context.folder, "/dev/null"] do
+      assert {"TLS needs the cluster's PEM file" <> _, 1} = run(context, host, pem, ["start"])
     end
 
     assert run(context, host, nil, ["eval", "IO.write(:done)"]) == {"done", 0}

@@ -130,7 +130,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:tls_here, :warning, "this node uses TLS, and the other one doesn't",
      "Start all nodes with -proto_dist inet_tls, or none"},
     {:tls_both, :warning, "the TLS handshake failed: {reason}",
-     "Compare the shared key (often RELEASE_COOKIE) or the certificates of both nodes, then their -ssl_dist_optfile"},
+     "Compare the PEM files or certificates of both nodes, then their clocks and their -ssl_dist_optfile"},
     {:not_a_node, :warning, "{endpoint} answers, but not like an Erlang node",
      "Find out which program listens there. It may have taken the port after the node stopped"},
     {:other_node, :warning, "the node at {endpoint} is {answered_as}",

@@ -143,8 +143,7 @@ defmodule NativeGossip.Diagnosis.Witness do
         {:tls_both, without_values(error)}
 
       {:tls_closed, how} ->
-        {:tls_both,
-         "#{how} by the other node, as when it has another key or rejects a certificate"}
+        {:tls_both, "#{how} by the other node, as when it rejects this node's certificate"}
 
       :no_reason ->
         {nil, nil}
