@@ -66,6 +66,53 @@ defmodule NativeGossip.UpgradeTest do
     Mesh.await([beam, start(2, context)])
   end
 
+  test "what Erlang and a poller call is there at every step, up and down", context do
+    beam = start(1, context, resolve: true)
+    original = to_string(Beam.call(beam, :code, :lib_dir, [:native_gossip]))
+    version = version(beam)
+    modules = Application.spec(:native_gossip, :modules) -- [Native]
+    :ok = Beam.call(beam, :code, :ensure_modules_loaded, [modules])
+
+    # A release loads no module on demand.
+    {watcher, _binding} =
+      Beam.call(beam, Code, :eval_string, [
+        """
+        spawn(fn ->
+          Enum.find(Stream.interval(1), fn _ -> not Enum.all?(modules, &:erlang.module_loaded/1) end)
+        end)
+        """,
+        [modules: modules]
+      ])
+
+    assert {:ok, []} = upgrade(beam, newer_version(context.tmp_dir), to: @newer)
+    assert {:ok, []} = upgrade(beam, original, before: @newer, to: version)
+    assert Beam.call(beam, Process, :alive?, [watcher])
+    assert %{connected_peers: 0} = Beam.call(beam, Inside, :gauges, [])
+  end
+
+  test "the epmd module and the log's filter and handler work without our other modules" do
+    beam = Beam.start_link()
+    hooks = [NativeGossip.Epmd, NativeGossip.Topology.LogFilter, NativeGossip.Diagnosis.Witness]
+
+    :ok =
+      Beam.call(beam, :code, :ensure_modules_loaded, [[Beam, NativeGossip.Dev.LogLines | hooks]])
+
+    true = Beam.call(beam, :code, :del_path, [:native_gossip])
+
+    for module <- Application.spec(:native_gossip, :modules) -- hooks,
+        not (inspect(module) =~ "NativeGossip.Dev"),
+        do: Beam.call(beam, :code, :delete, [module])
+
+    arguments = [~c"a", ~c"127.0.0.1", :inet]
+    assert Beam.call(beam, NativeGossip.Epmd, :address_please, arguments) == {:ok, {127, 0, 0, 1}}
+
+    before = Beam.call(beam, :logger, :get_config, [])
+    :ok = Beam.call(beam, :logger, :warning, [~c"~p lost ~p", [:nonode@nohost, :b@host]])
+
+    assert Map.take(Beam.call(beam, :logger, :get_config, []), [:primary, :handlers]) ==
+             Map.take(before, [:primary, :handlers])
+  end
+
   for {what, parent} <- [
         {"nobody", :nobody},
         {"a dynamic supervisor", :dynamic},

@@ -44,6 +44,9 @@ defmodule NativeGossip.Epmd do
       Otp.selecting_protocol?() -> select(host, family)
       true -> dial(name, host, family)
     end
+  rescue
+    # An upgrade may have unloaded our other modules, and an error in net_kernel would end the VM.
+    UndefinedFunctionError -> :inet.getaddr(host, family)
   end
 
   # Erlang only wants to know whether this protocol fits the node. It discards the address, and the process that sets up

@@ -2,6 +2,9 @@ defmodule NativeGossip.Upgrade do
   @moduledoc false
   # The steps of a hot upgrade. A NIF library only loads once the old one is gone, so each strategy is stopped in its
   # supervisor and started again. Connections between nodes belong to Erlang and stay open.
+  #
+  # net_kernel, Logger and telemetry_poller call our modules at any moment, so those are all replaced at once. OTP's
+  # `restart_application` would remove them first, and then load them one by one.
 
   alias NativeGossip.{Epmd, Native}
   alias NativeGossip.Topology.Directory
@@ -17,17 +20,18 @@ defmodule NativeGossip.Upgrade do
   @spec appup(version :: String.t()) :: binary
   def appup(version) do
     # An error before the point of no return cancels the upgrade. One after it restarts the node.
-    steps = [
-      {:apply, {__MODULE__, :check_topologies, []}},
-      :point_of_no_return,
-      {:apply, {__MODULE__, :stop_topologies, []}},
-      {:restart_application, :native_gossip},
-      {:apply, {__MODULE__, :start_topologies, []}}
-    ]
+    stop = [call(:check_topologies), :point_of_no_return, call(:stop_topologies)]
+    start = [call(:start_topologies)]
 
-    appup = {to_charlist(version), [{".*", steps}], [{".*", steps}]}
+    # OTP runs the appup of the higher version, whose `replace_code/0` the lower one may lack.
+    up = stop ++ [{:load_module, __MODULE__}, call(:replace_code)] ++ start
+    down = stop ++ [call(:replace_code), {:load_module, __MODULE__}] ++ start
+
+    appup = {to_charlist(version), [{".*", up}], [{".*", down}]}
     IO.chardata_to_string(:io_lib.format("~tp.~n", [appup]))
   end
+
+  defp call(function), do: {:apply, {__MODULE__, function, []}}
 
   @doc "Raises `ArgumentError` if a strategy has no supervisor that can restart it."
   @spec check_topologies() :: :ok
@@ -43,6 +47,36 @@ defmodule NativeGossip.Upgrade do
     # The version that comes next may not have `NativeGossip.Epmd`, so Erlang must stop calling it.
     :ok = Epmd.uninstall()
     await_closed(System.monotonic_time(:millisecond) + @loops_timeout)
+  end
+
+  @doc "Restarts the application with the modules that are now in the code path. The appup loads this one."
+  @spec replace_code() :: :ok
+  def replace_code do
+    restart_type = :application.info()[:started][:native_gossip]
+    if restart_type, do: :ok = Application.stop(:native_gossip)
+
+    file = Application.app_dir(:native_gossip, "ebin/native_gossip.app")
+    {:ok, [{:application, :native_gossip, keys}]} = :file.consult(file)
+    modules = keys[:modules] -- [Native, __MODULE__]
+    dropped = loaded_beside(Epmd) -- [Native, __MODULE__ | modules]
+
+    # A module with NIFs can only be loaded once the old one is gone. Without a topology, nothing calls it.
+    _loaded? = :code.delete(Native)
+    _killed? = :code.purge(Native)
+    {:module, Native} = :code.load_file(Native)
+
+    # This only purges what an earlier upgrade has left, so it kills no process that is just calling us.
+    Enum.each(modules ++ dropped, &:code.purge/1)
+    :ok = :code.atomic_load(modules)
+    Enum.each(dropped, &:code.delete/1)
+
+    if restart_type, do: :ok = Application.start(:native_gossip, restart_type)
+    :ok
+  end
+
+  defp loaded_beside(module) do
+    folder = Path.dirname(:code.which(module))
+    for {other, [_ | _] = file} <- :code.all_loaded(), Path.dirname(file) == folder, do: other
   end
 
   @doc "Restarts the stopped strategies. Tries all of them, then raises if any failed."
