@@ -117,6 +117,24 @@ defmodule NativeGossip.TelemetryTest do
     assert log =~ "topology=lan node=b@h finding=name_shared"
   end
 
+  test "the application's own metadata stays, and the peer has a key of its own" do
+    log = fn ->
+      ExUnit.CaptureLog.capture_log([metadata: [:node, :peer]], fn ->
+        Event.emit(:lan, {:peer_connected, %{node: "b@h"}})
+      end)
+    end
+
+    assert log.() =~ "node=b@h peer=b@h"
+
+    on_exit(fn -> :logger.set_primary_config(:metadata, %{}) end)
+    :ok = :logger.set_primary_config(:metadata, %{node: "of_the_vm"})
+    assert log.() =~ "node=of_the_vm peer=b@h"
+
+    :ok = :logger.set_primary_config(:metadata, %{})
+    Logger.metadata(node: "of_the_process")
+    assert log.() =~ "node=of_the_process peer=b@h"
+  end
+
   test "metrics/0 needs its library, and has no counter that forged names could multiply" do
     assert_raise RuntimeError, ~r/:telemetry_metrics/, &Telemetry.metrics/0
 

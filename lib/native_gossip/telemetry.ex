@@ -142,7 +142,8 @@ defmodule NativeGossip.Telemetry do
   @doc """
   Attaches the handler that logs events. The application does this when it starts.
 
-  Lines carry the Logger metadata `topology`, `node` (the node the line is about, as a string) and `finding` (the code).
+  Lines carry the Logger metadata `topology`, `finding` (the code), `node` (the node that the line is about, as a string) and
+  `peer` (the same, unless that is this node). If your application sets one of these keys itself, its value stays.
   """
   @spec attach_log() :: :ok
   def attach_log do

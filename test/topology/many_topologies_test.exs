@@ -2,7 +2,7 @@ defmodule NativeGossip.ManyTopologiesTest do
   @moduledoc "More topologies than a BEAM has dirty IO schedulers, or two that do the same."
   use ExUnit.Case, async: true
 
-  alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
+  alias NativeGossip.Dev.{Await, Beam, FreePort, Inside, OsProcess}
   alias NativeGossip.Test.Topology
 
   defp start(name, topologies, arguments \\ []) do
@@ -39,6 +39,48 @@ defmodule NativeGossip.ManyTopologiesTest do
     [line] = advice.(start(:"one@127.0.0.1", topologies, ["+SDio", "4"]))
     [_, advised] = Regex.run(~r/\+SDio (\d+)/, line)
     assert advice.(start(:"other@127.0.0.1", topologies, ["+SDio", advised])) == []
+  end
+
+  for {schedulers, blocked} <- [{1, 0}, {3, 2}] do
+    @tag :tmp_dir
+    test "a topology leaves the last of #{schedulers} schedulers free, and still hears",
+         context do
+      topologies = [lan: Topology.spec(FreePort.udp())]
+      one = start(:"one@127.0.0.1", topologies, ["+SDio", "#{unquote(schedulers)}"])
+      [lan: strategy] = Beam.call(one, NativeGossip, :topologies, [])
+      loop = loop(one, strategy)
+
+      pipe = Path.join(context.tmp_dir, "pipe")
+      {_, 0} = System.cmd("mkfifo", [pipe])
+      block = [:file, :open, [pipe, [:raw, :read]]]
+      for _ <- 1..unquote(blocked)//1, do: Beam.call(one, Kernel, :spawn, block)
+      on_exit(fn -> OsProcess.kill(one.os_pid) end)
+
+      waiting = fn -> Beam.call(one, Process, :info, [loop, :status]) end
+      Await.until("it waits outside the NIF", waiting, &(&1 == {:status, :waiting}))
+
+      start(:"other@127.0.0.1", topologies)
+
+      Await.until(
+        "it hears",
+        fn -> Beam.call(one, Inside, :counters, [:lan]).accepted end,
+        &(&1 > 0)
+      )
+
+      advice? = Enum.any?(Beam.logs(one), fn {_level, line} -> line =~ "+SDio 2" end)
+      assert advice? == unquote(schedulers == 1)
+    end
+  end
+
+  test "silent peers are explained with blocked schedulers too" do
+    assert NativeGossip.Finding.new(:fell_silent, node: "b@h").fix =~ "dirty IO schedulers"
+
+    fields = %{
+      group: {233, 252, 1, 32},
+      interface: %{name: "eth0", index: 2, address: {10, 0, 0, 5}}
+    }
+
+    assert NativeGossip.Events.sentence(:peers_silent, fields) =~ "dirty IO schedulers"
   end
 
   defp loop(beam, strategy),

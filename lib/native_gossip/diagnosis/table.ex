@@ -189,7 +189,8 @@ defmodule NativeGossip.Diagnosis.Table do
     {:to_unanswered, :warning, "no doctor answers at {host}: {reason}",
      "Run one there with answer: true (in Mix, --answer). If it is running, check the address and the firewalls"},
     {:fell_silent, :warning, "{node} is connected, but its heartbeats have stopped",
-     "Check that the node isn't frozen or cut off and that its strategy runs, then the firewalls and the switch (IGMP snooping needs a querier)"},
+     "Check that the node isn't frozen or cut off, that its strategy runs, and that its dirty IO schedulers aren't all blocked. " <>
+       "Then check the firewalls and the switch (IGMP snooping needs a querier)"},
     {:global_stuck, :warning,
      "`global` keeps waiting for {node}, so nodes lack each other's names, and a singleton may run twice",
      "Disconnect it once with Node.disconnect/1. If this comes back, look for a function that hangs while it " <>

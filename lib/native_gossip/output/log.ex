@@ -18,12 +18,12 @@ defmodule NativeGossip.Output.Log do
   @spec write(Logger.level(), sentence :: String.t(), fields :: map, finding :: atom) :: :ok
   def write(level, sentence, %{topology: topology} = fields, finding) do
     node = if fields[:node], do: to_string(fields.node)
+    peer = if node != "#{node()}", do: node
+    metadata = [topology: topology, node: node, peer: peer, finding: finding]
 
-    Logger.log(level, "[libcluster:#{topology}] #{sentence}",
-      topology: topology,
-      node: node,
-      finding: finding
-    )
+    # The application may tag its lines with the same keys, as with its own name under `node`.
+    taken = Keyword.keys(Logger.metadata()) ++ Map.keys(:logger.get_primary_config().metadata)
+    Logger.log(level, "[libcluster:#{topology}] #{sentence}", Keyword.drop(metadata, taken))
   end
 
   @doc "Says that a finding is over."
@@ -81,7 +81,8 @@ defmodule NativeGossip.Output.Log do
   end
 
   def news(:peers_silent, %{group: group, interface: interface}) do
-    "rejoining #{address(group)} on #{interface(interface)}: connected nodes fell silent"
+    "rejoining #{address(group)} on #{interface(interface)}: connected nodes fell silent. " <>
+      "If that lasts, check the network, and whether their dirty IO schedulers are all blocked"
   end
 
   def news(:clock_moved, %{node: node}), do: "the clock of #{node_name(node)} is right again"
@@ -101,6 +102,11 @@ defmodule NativeGossip.Output.Log do
 
   def news(:cluster_polled, fields) do
     "#{count(fields.connected_peers, "peer")} connected, #{count(fields.findings, "finding")}"
+  end
+
+  def news(:schedulers_crowded, %{loops: loops, schedulers: 1}) do
+    "files need the only dirty IO scheduler, so this topology polls for packets, which takes more CPU. " <>
+      "Start the VM with +SDio #{2 * loops} to avoid that"
   end
 
   def news(:schedulers_crowded, %{loops: loops, schedulers: schedulers}) do

@@ -55,7 +55,7 @@ defmodule NativeGossip.Topology.Event do
     {:cookie_weak, [:cookie, :weak], :warning, [],
      "Erlang generated the cookie, and unsigned heartbeats are accepted"},
     {:schedulers_crowded, [:schedulers, :crowded], :info, ~w(loops schedulers)a,
-     "the topologies take turns on the dirty IO schedulers"},
+     "there are too few dirty IO schedulers, so the topologies poll or take turns"},
     {:seed_resolved, [:seed, :resolved], :info, ~w(name addresses)a,
      "a seed's host name has new addresses, or resolves again"},
     {:seed_unresolved, [:seed, :unresolved], :warning, ~w(name reason)a,

@@ -3,27 +3,38 @@ defmodule NativeGossip.Topology.Turns do
   # Shares the dirty IO schedulers among the loops of a VM. Files and code loading need them too, so loops use at most half.
   # If there are more loops than that, they serve in groups that take turns. The clock says whose turn it is, so the loops
   # needn't talk to each other.
+  #
+  # No loop waits for packets on the last scheduler that is free. It polls instead, and waits outside the NIF.
 
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Directory, Entry, Event}
 
   @turn_ms 50
+  @poll_ms 25
 
   @type turn :: {:serve | :wait, ms :: pos_integer}
 
   @doc "Whether the loop of a topology may serve now, and for how long."
-  @spec next(Entry.t()) :: turn | :unlimited
+  @spec next(Entry.t()) :: turn | :unlimited | {:poll, pause_ms :: pos_integer}
   def next(entry) do
     loops = Native.loops()
 
-    if loops > at_once() do
-      # A topology isn't listed for a moment while it starts or stops. Any turn will do then.
-      position = Enum.find_index(Directory.all(), &(&1.table == entry.table)) || 0
-      turn(position, loops, at_once(), System.monotonic_time(:millisecond))
-    else
-      :unlimited
+    cond do
+      last_scheduler?() ->
+        {:poll, @poll_ms}
+
+      loops > at_once() ->
+        # A topology isn't listed for a moment while it starts or stops. Any turn will do then.
+        position = Enum.find_index(Directory.all(), &(&1.table == entry.table)) || 0
+        turn(position, loops, at_once(), System.monotonic_time(:millisecond))
+
+      true ->
+        :unlimited
     end
   end
+
+  # The last count is that of the processes which run on a dirty IO scheduler or wait for one.
+  defp last_scheduler?, do: List.last(:erlang.statistics(:active_tasks_all)) + 1 >= schedulers()
 
   @doc """
   The turn of the loop at this position among all `loops`, at a time in ms.
@@ -45,7 +56,7 @@ defmodule NativeGossip.Topology.Turns do
     end
   end
 
-  @doc "An event if there are so many loops that they take turns."
+  @doc "An event if there are too few schedulers for the loops."
   @spec crowding_events() :: [Event.t()]
   def crowding_events do
     loops = Native.loops()
@@ -57,6 +68,6 @@ defmodule NativeGossip.Topology.Turns do
     end
   end
 
-  defp at_once, do: max(1, div(schedulers(), 2))
+  defp at_once, do: div(schedulers(), 2)
   defp schedulers, do: :erlang.system_info(:dirty_io_schedulers)
 end
