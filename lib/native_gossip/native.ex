@@ -151,8 +151,26 @@ defmodule NativeGossip.Native do
         nil
 
       text ->
-        "the Rust library of native_gossip is missing or can't be loaded (#{text}). " <>
-          "Run `mix deps.compile native_gossip --force`, and build releases for the system that runs them"
+        "the Rust library of native_gossip is missing or can't be loaded (#{text}). #{advice()}"
+    end
+  end
+
+  defp advice do
+    # An escript's modules are in an archive, so their path leads through a file.
+    if File.stat(:code.which(__MODULE__)) == {:error, :enotdir} do
+      "An escript can't load a NIF, so build a release instead"
+    else
+      "#{systems()}Run `mix deps.clean native_gossip --build`, then build again, either on the system " <>
+        "that runs it or with CARGO_BUILD_TARGET"
+    end
+  end
+
+  defp systems do
+    with {:ok, path} <- path(~c"built_for"),
+         {:ok, built} <- File.read(path) do
+      "It was built on #{built}, and this is #{:erlang.system_info(:system_architecture)}. "
+    else
+      {:error, _missing} -> ""
     end
   end
 
@@ -160,12 +178,19 @@ defmodule NativeGossip.Native do
   # succeeds without the library, and keeps the error for `load_error/0`.
   @doc false
   def load do
-    path = :filename.join(:code.priv_dir(:native_gossip), ~c"native/native_gossip_nif")
+    result = with {:ok, path} <- path(~c"native_gossip_nif"), do: :erlang.load_nif(path, 0)
 
-    case :erlang.load_nif(path, 0) do
+    case result do
       :ok -> :persistent_term.put(__MODULE__, nil)
       {:error, {reason, _}} = in_use when reason in [:reload, :upgrade, :old_code] -> in_use
       {:error, {_reason, text}} -> :persistent_term.put(__MODULE__, text)
+    end
+  end
+
+  defp path(name) do
+    case :code.priv_dir(:native_gossip) do
+      {:error, reason} -> {:error, {reason, "the application has no folder"}}
+      priv -> {:ok, :filename.join([priv, ~c"native", name])}
     end
   end
 end

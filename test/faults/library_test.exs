@@ -10,14 +10,20 @@ defmodule NativeGossip.Faults.LibraryTest do
     File.mkdir_p!("#{application}/priv/native")
     File.cp_r!(Application.app_dir(:native_gossip, "ebin"), "#{application}/ebin")
 
+    File.write!("#{application}/priv/native/built_for", "mips")
+
     for contents <- [nil, "no library"] do
       if contents, do: File.write!("#{application}/priv/native/native_gossip_nif.so", contents)
       beam = Beam.start_link(applications: [:libcluster])
       true = Beam.call(beam, :code, :replace_path, [:native_gossip, ~c"#{application}/ebin"])
 
-      assert_raise RuntimeError, ~r/can't be loaded .*native_gossip_nif.*mix deps.compile/, fn ->
-        Beam.call(beam, Inside, :start_cluster, [[lan: Topology.spec(FreePort.udp())]])
-      end
+      assert_raise RuntimeError,
+                   ~r/can't be loaded .*native_gossip_nif.* on mips, and this is .*mix deps.clean/,
+                   fn ->
+                     Beam.call(beam, Inside, :start_cluster, [
+                       [lan: Topology.spec(FreePort.udp())]
+                     ])
+                   end
     end
   end
 end

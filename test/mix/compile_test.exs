@@ -4,7 +4,7 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
 
   @moduletag :slow
 
-  alias Mix.NativeGossip.Library
+  alias Mix.NativeGossip.{Library, Target}
   alias Mix.Tasks.Compile.NativeGossip
 
   @moduletag :tmp_dir
@@ -25,10 +25,44 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
     assert NativeGossip.run([]) == {:noop, []}
   end
 
+  test "the usual spellings of a system find its library" do
+    for {target, systems} <- [
+          {"x86_64-unknown-linux-gnu",
+           ~w(x86_64-pc-linux-gnu x86_64-redhat-linux x86_64-suse-linux amd64-pc-linux-gnu x86_64-linux-gnu)},
+          {"x86_64-unknown-linux-musl",
+           ~w(x86_64-alpine-linux-musl x86_64-alpine-linux amd64-linux-musl)},
+          {"aarch64-unknown-linux-gnu",
+           ~w(aarch64-poky-linux aarch64-cortex_a53-linux-gnu arm64-linux)},
+          {"aarch64-unknown-linux-musl", ~w(aarch64-alpine-linux-musl)},
+          {"armv7-unknown-linux-gnueabihf",
+           ~w(arm-unknown-linux-gnueabihf armv7l-unknown-linux-gnueabihf armv7hl-suse-linux-gnueabi)},
+          {"x86_64-apple-darwin", ~w(x86_64-apple-darwin20.3.0 x86_64-darwin)},
+          {"aarch64-apple-darwin", ~w(arm-apple-darwin20.3.0 arm64-apple-darwin aarch64-macos)},
+          {"x86_64-pc-windows-gnu",
+           ~w(win32 x86_64-pc-windows x86_64-windows-msvc x86_64-w64-mingw32)},
+          {nil,
+           ~w(aarch64-linux-android x86_64-pc-linux-gnux32 amd64-portbld-freebsd13.1 i686-pc-linux-gnu)},
+          {nil,
+           ~w(armv6l-unknown-linux-gnueabihf armv7-alpine-linux-musleabihf aarch64-pc-windows-msvc)}
+        ],
+        system <- systems do
+      assert {system, Target.library(system)} == {system, target}
+    end
+  end
+
+  test "TARGET_ARCH only counts with TARGET_OS" do
+    host = Target.system()
+    System.put_env("TARGET_ARCH", "ARM64\n")
+    assert Target.system() == host
+    System.put_env("TARGET_OS", "darwin")
+    assert Target.library(Target.system()) == "aarch64-apple-darwin"
+  end
+
   describe "a package" do
     setup %{tmp_dir: package} do
       targets =
-        ~w(x86_64-unknown-linux-gnu aarch64-unknown-linux-musl armv7-unknown-linux-gnueabihf)
+        ~w(x86_64-unknown-linux-gnu aarch64-unknown-linux-musl armv7-unknown-linux-gnueabihf) ++
+          ~w(x86_64-pc-windows-gnu)
 
       File.mkdir_p!(Path.join(package, "precompiled"))
       sums = for target <- targets, do: [sha256(target), "  ", target, "\n"]
@@ -57,7 +91,7 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
       for target <- ~w(x86_64-unknown-linux-gnu aarch64-unknown-linux-musl) do
         System.put_env("CARGO_BUILD_TARGET", target)
         assert NativeGossip.run([]) == {:ok, []}
-        assert File.ls!(@installed) == ["native_gossip_nif.so"]
+        assert Enum.sort(File.ls!(@installed)) == ["built_for", "native_gossip_nif.so"]
         assert File.read!(@installed <> "/native_gossip_nif.so") == target
         assert NativeGossip.run([]) == {:noop, []}
       end
@@ -73,7 +107,23 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
       System.put_env("TARGET_CPU", "cortex_a7")
       assert Library.fetch!(quiet: true) == "armv7-unknown-linux-gnueabihf"
       System.put_env("TARGET_CPU", "arm1176jzf_s")
-      assert_raise Mix.Error, ~r/no precompiled library/, &compile/0
+      assert_raise Mix.Error, ~r/no precompiled library.*Set CARGO_BUILD_TARGET/s, &compile/0
+      System.put_env("CARGO_BUILD_TARGET", "arm-unknown-linux-gnueabihf")
+      assert_raise Mix.Error, ~r/no precompiled library.*cargo isn't in PATH/s, &compile/0
+    end
+
+    test "installs a DLL for Windows, whatever builds it" do
+      System.put_env("CARGO_BUILD_TARGET", "x86_64-unknown-linux-gnu")
+      compile()
+
+      System.put_env(%{
+        "CARGO_BUILD_TARGET" => "",
+        "TARGET_ARCH" => "x86_64",
+        "TARGET_OS" => "windows"
+      })
+
+      compile()
+      assert Enum.sort(File.ls!(@installed)) == ["built_for", "native_gossip_nif.dll"]
     end
 
     test "refuses a damaged library" do

@@ -2,6 +2,8 @@ defmodule Mix.NativeGossip.Library do
   @moduledoc false
   # Provides the Rust library: one that `bin/package` put into the package, or else one that cargo builds.
 
+  alias Mix.NativeGossip.Target
+
   @folder "precompiled"
   @build ~w(build --release --locked --package native_gossip_nif --message-format json-render-diagnostics)
 
@@ -17,43 +19,14 @@ defmodule Mix.NativeGossip.Library do
   defp precompiled("1"), do: {:error, "NATIVE_GOSSIP_BUILD is set."}
 
   defp precompiled(_build) do
-    system = system()
+    system = Target.system()
 
-    with {_pattern, target} <-
-           Enum.find(targets(), fn {pattern, _target} -> system =~ pattern end),
+    with target when target != nil <- Target.library(system),
          {:ok, library} <- File.read(Path.join(@folder, target)) do
       {:ok, verify!(library, target)}
     else
       _unknown_or_absent -> {:error, missing(system, File.ls(@folder))}
     end
-  end
-
-  # The system to compile for: Cargo's target, that of Nerves, or this one.
-  defp system do
-    case System.get_env() do
-      %{"CARGO_BUILD_TARGET" => target} -> target
-      %{"TARGET_ARCH" => arch} when arch != "" -> nerves_system()
-      %{} -> List.to_string(:erlang.system_info(:system_architecture))
-    end
-  end
-
-  defp nerves_system do
-    Enum.map_join(~w(ARCH CPU OS ABI), "-", &System.get_env("TARGET_#{&1}", ""))
-  end
-
-  # The systems as Erlang, Nerves or Rust names them, and the target that Rust built the library for.
-  defp targets do
-    [
-      {~r/^x86_64-.*linux-gnu$/, "x86_64-unknown-linux-gnu"},
-      {~r/^x86_64-.*linux-musl$/, "x86_64-unknown-linux-musl"},
-      {~r/^aarch64-.*linux-gnu$/, "aarch64-unknown-linux-gnu"},
-      {~r/^aarch64-.*linux-musl$/, "aarch64-unknown-linux-musl"},
-      # The Raspberry Pi 1 and Zero have an ARM11, which can't run it.
-      {~r/^arm(v7l?)?-(?!arm11).*linux-gnueabihf$/, "armv7-unknown-linux-gnueabihf"},
-      {~r/^x86_64-apple-darwin/, "x86_64-apple-darwin"},
-      {~r/^(aarch64|arm)-apple-darwin/, "aarch64-apple-darwin"},
-      {~r/^win32$|^x86_64-pc-windows/, "x86_64-pc-windows-gnu"}
-    ]
   end
 
   # In the format of sha256sum.
@@ -65,7 +38,7 @@ defmodule Mix.NativeGossip.Library do
     else
       Mix.raise("""
       #{Path.join(File.cwd!(), @folder)}/#{target} is damaged: its checksum isn't the one in SHA256SUMS.
-      Fetch the package again: mix deps.clean native_gossip && mix deps.get\
+      If you depend on it by path, copy it again. Otherwise run `mix deps.clean native_gossip && mix deps.get`\
       """)
     end
   end
@@ -83,6 +56,12 @@ defmodule Mix.NativeGossip.Library do
   defp build!(why, quiet?) do
     arguments = @build ++ features() ++ if(quiet?, do: ["--quiet"], else: [])
     failed = "#{why}\nSo it is built from source, but"
+
+    if Target.unknown_to_cargo?() do
+      Mix.raise(
+        "#{failed} cargo doesn't read TARGET_OS. Set CARGO_BUILD_TARGET to Rust's name for #{Target.system()}."
+      )
+    end
 
     cargo = System.find_executable("cargo")
     if cargo == nil, do: Mix.raise("#{failed} cargo isn't in PATH.\n#{remedy()}")

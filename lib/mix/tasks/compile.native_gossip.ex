@@ -9,7 +9,7 @@ defmodule Mix.Tasks.Compile.NativeGossip do
   """
   use Mix.Task.Compiler
 
-  alias Mix.NativeGossip.Library
+  alias Mix.NativeGossip.{Library, Target}
 
   @impl true
   def run(_args) do
@@ -17,7 +17,12 @@ defmodule Mix.Tasks.Compile.NativeGossip do
     _ = install(Path.join(Mix.Project.compile_path(), "native_gossip.appup"), appup)
 
     # Only the first build shows its progress: later ones mostly have nothing to do.
-    {install(path(), Library.fetch!(quiet: File.exists?(path()))), []}
+    path = path(Target.extension())
+    result = install(path, Library.fetch!(quiet: File.exists?(path)))
+    Enum.each([path("so"), path("dll")] -- [path], &File.rm/1)
+
+    _ = install(Path.join(folder(), "built_for"), Mix.Project.get!().built_for())
+    {result, []}
   rescue
     error ->
       # Mix considers a dependency compiled if this file exists, even from an earlier build. Without it, Mix tries again.
@@ -27,7 +32,7 @@ defmodule Mix.Tasks.Compile.NativeGossip do
 
   @impl true
   def clean do
-    _ = File.rm_rf!(Path.dirname(path()))
+    _ = File.rm_rf!(folder())
     :ok
   end
 
@@ -44,9 +49,6 @@ defmodule Mix.Tasks.Compile.NativeGossip do
     end
   end
 
-  # Erlang looks for .so on macOS too.
-  defp path do
-    extension = if match?({:win32, _}, :os.type()), do: "dll", else: "so"
-    Path.join(Mix.Project.app_path(), "priv/native/native_gossip_nif.#{extension}")
-  end
+  defp path(extension), do: Path.join(folder(), "native_gossip_nif.#{extension}")
+  defp folder, do: Path.join(Mix.Project.app_path(), "priv/native")
 end

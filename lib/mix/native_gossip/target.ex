@@ -1,0 +1,62 @@
+defmodule Mix.NativeGossip.Target do
+  @moduledoc false
+  # The system that a build is for, and which precompiled library fits it. `mix.exs` lists the variables that this reads.
+
+  @doc "The system to compile for: Cargo's target, that of Nerves or Burrito, or this one."
+  @spec system() :: String.t()
+  def system do
+    case {variable("CARGO_BUILD_TARGET"), variable("TARGET_OS")} do
+      # Rust means ARMv6 by this name, whereas Erlang has it on every 32-bit ARM.
+      {"arm-unknown-linux-gnueabihf", _os} -> "armv6-unknown-linux-gnueabihf"
+      {nil, nil} -> host()
+      {nil, os} -> device(os)
+      {target, _os} -> target
+    end
+  end
+
+  @doc "Whether cargo would build for this machine, although the build is for another one."
+  @spec unknown_to_cargo?() :: boolean
+  def unknown_to_cargo? do
+    variable("CARGO_BUILD_TARGET") == nil and library(system()) != library(host())
+  end
+
+  @doc "The Rust target of the library for a system, or nil if we ship none."
+  @spec library(system :: String.t()) :: String.t() | nil
+  def library(system) do
+    Enum.find_value(libraries(), fn {pattern, target} -> if system =~ pattern, do: target end)
+  end
+
+  @doc "The extension of the library's file. Erlang looks for .so on macOS too."
+  @spec extension() :: String.t()
+  def extension, do: if(system() =~ ~r/windows|win32|mingw/, do: "dll", else: "so")
+
+  # The systems as Erlang, Nerves, Rust and the distributions name them. The first match counts. `bin/package` reads this.
+  defp libraries do
+    [
+      {~r/^(x86_64|amd64|x64)-.*(musl$|alpine)/, "x86_64-unknown-linux-musl"},
+      {~r/^(x86_64|amd64|x64)-.*linux(-gnu)?$/, "x86_64-unknown-linux-gnu"},
+      {~r/^(aarch64|arm64)-.*(musl$|alpine)/, "aarch64-unknown-linux-musl"},
+      {~r/^(aarch64|arm64)-.*linux(-gnu)?$/, "aarch64-unknown-linux-gnu"},
+      # The Raspberry Pi 1 and Zero have an ARM11, which can't run it.
+      {~r/^arm(hf|v7\w*|v8l)?-(?!arm11).*linux-gnueabihf$/, "armv7-unknown-linux-gnueabihf"},
+      {~r/^armv7h\w*-.*linux-gnueabi$/, "armv7-unknown-linux-gnueabihf"},
+      {~r/^(x86_64|amd64|x64)-.*(darwin|macos)/, "x86_64-apple-darwin"},
+      {~r/^(aarch64|arm64|arm)-.*(darwin|macos)/, "aarch64-apple-darwin"},
+      {~r/^win32$|^(x86_64|amd64|x64)-.*(windows|mingw)/, "x86_64-pc-windows-gnu"}
+    ]
+  end
+
+  defp host, do: List.to_string(:erlang.system_info(:system_architecture))
+
+  # Many builds have a TARGET_ARCH for other reasons, so these only count with TARGET_OS. What they leave out is as here.
+  defp device(os) do
+    arch = variable("TARGET_ARCH") || hd(String.split(host(), "-"))
+    abi = variable("TARGET_ABI") || if(os == "linux" and host() =~ ~r/musl|alpine/, do: "musl")
+    [arch, variable("TARGET_CPU"), os, abi] |> Enum.reject(&is_nil/1) |> Enum.join("-")
+  end
+
+  defp variable(name) do
+    value = name |> System.get_env("") |> String.trim() |> String.downcase()
+    if value != "", do: value
+  end
+end
