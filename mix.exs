@@ -35,10 +35,11 @@ defmodule NativeGossip.MixProject do
     ]
   end
 
-  # All that decides which library a build gets. The compiler task saves it beside the library.
+  # All that decides which system a build is for. The compiler task saves it beside the library.
   @spec built_for() :: String.t()
   def built_for do
-    names = ~w(CARGO_BUILD_TARGET TARGET_ARCH TARGET_CPU TARGET_OS TARGET_ABI NATIVE_GOSSIP_BUILD)
+    device = ~w(TARGET_ARCH TARGET_CPU TARGET_OS TARGET_ABI)
+    names = ["CARGO_BUILD_TARGET" | if(System.get_env("TARGET_OS"), do: device, else: [])]
     settings = for name <- names, value = System.get_env(name), do: " with #{name}=#{value}"
     "#{:erlang.system_info(:system_architecture)}#{settings}"
   end

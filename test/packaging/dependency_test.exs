@@ -75,6 +75,24 @@ defmodule NativeGossip.DependencyTest do
     assert start(project) =~ "it is loaded"
   end
 
+  test "a library from source stays while the target does", %{project: project} do
+    library = Path.join(project, @library)
+    on_exit(fn -> File.rm!(library) end)
+
+    File.write!("#{project}/built.so", "from source")
+    artifact = ~s("name":"native_gossip_nif","filenames":["#{project}/built.so"])
+    File.write!("#{project}/cargo", "#!/bin/sh\necho '#{artifact}'\n")
+    File.chmod!("#{project}/cargo", 0o755)
+
+    run!(
+      project,
+      ~S(PATH="$PWD:$PATH" NATIVE_GOSSIP_BUILD=1 mix deps.compile native_gossip --force)
+    )
+
+    run!(project, "TARGET_ARCH=amd64 mix compile")
+    assert File.read!(library) == "from source"
+  end
+
   test "the command in the load error works without MIX_ENV", %{project: project} do
     File.write!(Path.join(project, @library), "no library")
     [_, command] = Regex.run(~r/`(mix .+?)`/, start(project))
