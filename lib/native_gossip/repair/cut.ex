@@ -31,7 +31,7 @@ defmodule NativeGossip.Repair.Cut do
     # The peer may have connected again meanwhile. That connection has another sender, and must stay.
     if sender != nil and Distribution.senders()[node] == sender do
       socket = Otp.socket(sender)
-      Process.spawn(fn -> clear_away(node, sender, socket, @reason_ms) end, priority: :high)
+      _ = Process.spawn(fn -> clear_away(node, sender, socket, @reason_ms) end, priority: :high)
       disconnect(entry, node)
     end
   after

@@ -65,14 +65,14 @@ defmodule NativeGossip.Repair.GlobalGuard do
   end
 
   def handle_info(:look, state) do
-    if state.looks_left > 1, do: Process.send_after(self(), :look, @look_ms)
+    if state.looks_left > 1, do: schedule(:look, @look_ms)
     forgotten = if topology(), do: NameExchange.forgotten(), else: []
     done = MapSet.difference(state.done, MapSet.new(forgotten))
     {:noreply, watch(%{state | done: done, looks_left: state.looks_left - 1})}
   end
 
   def handle_info({:unfinished, pair}, state) do
-    if state.suspected == nil, do: Process.send_after(self(), :roll_call, @roll_call_ms)
+    if state.suspected == nil, do: schedule(:roll_call, @roll_call_ms)
     since = for {peer, ^pair} <- state.pairs, into: %{}, do: {peer, now()}
     unfinished = Map.merge(since, state.unfinished)
     {:noreply, watch(%{state | unfinished: unfinished, suspected: state.suspected || []})}
@@ -90,7 +90,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   defp wake(state) do
     if Node.list() != [] and topology() != nil do
-      if state.looks_left == 0, do: Process.send_after(self(), :look, @look_ms)
+      if state.looks_left == 0, do: schedule(:look, @look_ms)
       watch(%{state | looks_left: @looks})
     else
       watch(state)
@@ -134,7 +134,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
     overdue = for {peer, since} <- state.unfinished, now() - since >= @overdue_ms, do: peer
     suspected = suspects(overdue)
     publish(Enum.filter(suspected, &(&1 in state.suspected)))
-    Process.send_after(self(), :roll_call, @roll_call_ms)
+    schedule(:roll_call, @roll_call_ms)
     %{state | suspected: suspected}
   end
 
@@ -154,9 +154,16 @@ defmodule NativeGossip.Repair.GlobalGuard do
     for event <- events, entry = topology(), :ets.insert_new(__MODULE__, {event}) do
       Event.emit(entry.topology, event)
     end
+
+    :ok
   end
 
   defp stuck(node, silent?), do: {:global_stuck, %{node: node, silent: silent?}}
+
+  defp schedule(message, ms) do
+    _timer = Process.send_after(self(), message, ms)
+    :ok
+  end
 
   defp now, do: System.monotonic_time(:millisecond)
 end

@@ -70,12 +70,14 @@ defmodule NativeGossip.Repair.Watchdog do
         local_address(socket) in addresses do
       Cut.start(entry, node, :new_address, 0)
     end
+
+    :ok
   end
 
   # The peer seems to have restarted, so this sends it a message. A host that has rebooted answers with a TCP reset, which
   # ends the old connection. A node that still runs drops the message, because no process has this name.
   defp provoke_reset(name) do
-    for node <- Node.list(:connected), Atom.to_string(node) == name do
+    if node = Enum.find(Node.list(:connected), &(Atom.to_string(&1) == name)) do
       Process.send({__MODULE__, node}, :doubted, [:noconnect, :nosuspend])
     end
   end
