@@ -132,14 +132,21 @@ defmodule NativeGossip.EncryptionTest do
     host = host(context, 1)
     {_, 0} = run(context, host, context.pem, ["daemon"])
 
-    first = String.trim(await_rpc(context, host, context.pem, "System.pid()", ~r/\A\d+\n/))
-    OsProcess.kill(String.to_integer(first))
+    os_pid = fn ->
+      answer = await_rpc(context, host, context.pem, "System.pid()", ~r/\A\d+\n\z/)
+      String.to_integer(String.trim(answer))
+    end
 
-    carrier =
-      ~s|inspect({System.pid() != "#{first}", :init.get_argument(:proto_dist) == {:ok, [[~c"inet_tls"]]}})|
+    first = os_pid.()
+    OsProcess.kill(first)
+    second = os_pid.()
+    assert second != first
 
-    await_rpc(context, host, context.pem, carrier, "{true, true}")
+    one_flag = ~S|:init.get_argument(:proto_dist) == {:ok, [[~c"inet_tls"]]}|
+    await_rpc(context, host, context.pem, one_flag, "true")
+
     {_, 0} = run(context, host, context.pem, ["stop"])
+    Release.await_stopped(second)
   end
 
   test "the console and the map attach from the project's folder", context do

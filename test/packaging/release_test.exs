@@ -31,7 +31,9 @@ defmodule NativeGossip.ReleaseTest do
     await_met(nodes)
 
     for %{release: release, environment: environment, port: port} <- nodes do
+      {:os_pid, os_pid} = Port.info(port, :os_pid)
       Release.stop(release, environment)
+      Release.await_stopped(os_pid)
       assert_receive {^port, {:exit_status, 0}}
     end
   end

@@ -212,9 +212,10 @@ defmodule NativeGossip.GlobalGuardTest.Stuck do
     lock(a)
     forget(a, b)
     guard(a)
-    Await.until("it warns", fn -> Lan.warnings(a) end, &(:global_stuck in &1))
+    log = fn -> Enum.join(Lan.lines(a, :warning), "\n") end
+    Await.until("it warns", log, &(&1 =~ ~r/^\[global_stuck\].*Node.disconnect/m))
+    assert :global_stuck in Lan.warnings(a)
     assert repairs([a]) == 0
-    assert Enum.any?(Lan.lines(a, :warning), &(&1 =~ ~r/^\[global_stuck\].*Node.disconnect/))
     assert :global_stuck in Enum.map(Lan.doctor(a).findings, & &1.code)
 
     Beam.call(a, Node, :disconnect, [b.name])

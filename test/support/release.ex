@@ -4,7 +4,7 @@ defmodule NativeGossip.Test.Release do
 
   The environment of every call is one that `environment/3` returned.
   """
-  alias NativeGossip.Dev.{Epmd, OsProcess}
+  alias NativeGossip.Dev.{Await, Epmd, OsProcess}
 
   @project Path.expand("../release", __DIR__)
   @stand_in Path.expand("../stand_ins/libcluster", __DIR__)
@@ -70,6 +70,12 @@ defmodule NativeGossip.Test.Release do
   @doc "Stops the node as an operator does."
   @spec stop(Path.t(), environment) :: :ok
   def stop(release, environment), do: run!(program(release), ["stop"], env: environment)
+
+  @doc "Waits until a node has stopped. On a busy machine, Erlang alone can take half a minute for that."
+  @spec await_stopped(OsProcess.id()) :: false
+  def await_stopped(os_pid) do
+    Await.until("it has stopped", fn -> OsProcess.alive?(os_pid) end, &not/1, within: 120_000)
+  end
 
   @doc "The release's script. Beside it lies that of Windows."
   @spec program(Path.t()) :: Path.t()
