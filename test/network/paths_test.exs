@@ -86,5 +86,6 @@ defmodule NativeGossip.Network.PathsTest do
     assert broadcasts(own_group) == %{"eth0" => nil}
     assert Enum.flat_map(beams, &Beam.connected/1) == []
     assert Enum.flat_map(beams, &Lan.warnings/1) == []
+    assert "#{Lan.status(own_group)}" =~ ~r/\[alone\].* Broadcasts .* were refused/
   end
 end

@@ -57,6 +57,23 @@ defmodule NativeGossip.Network.ReachTest do
     assert %{twin: 0} = Await.until("they return", counters, &(&1.received > &1.sent + 3))
   end
 
+  test "two hosts whose nodes have one name of the loopback say why they are alone", context do
+    for {name, numbers} <- [{"localhost", [11, 12]}, {"127.0.0.1", [13, 14]}] do
+      [one, _other] =
+        for n <- numbers do
+          context.network
+          |> Lan.host(n)
+          |> Lan.room(host_name: name)
+          |> Lan.child(port: 4000 + hd(numbers))
+        end
+
+      advice = ~r/\[twin\] another node at 10\.77.* is the same on all hosts/
+      Await.until("it is logged", fn -> "#{Lan.lines(one, :warning)}" end, &(&1 =~ advice))
+      assert "#{Lan.status(one)}" =~ advice
+      assert [%{code: :twin}] = Lan.doctor(one).findings
+    end
+  end
+
   test "ip_nonlocal_bind doesn't hide a twin", %{here: here, there: there, one: one} do
     Namespace.run(here.enter, ["sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind"])
     twin = Lan.beam(%{there | address: here.address}, name: "n1")

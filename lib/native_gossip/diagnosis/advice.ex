@@ -93,6 +93,16 @@ defmodule NativeGossip.Diagnosis.Advice do
     "It is older, so this node waits until it is gone. Unless a deploy replaces it, rename one of them"
   end
 
+  defp by_facts(:twin, %{loopback?: true}) do
+    "A name that ends in @localhost or @127.0.0.1 is the same on all hosts. Give each node its host's name or address " <>
+      "(RELEASE_NODE). If it has its default name, give the host's name a line of its own in /etc/hosts"
+  end
+
+  defp by_facts(:alone, %{broadcasts_refused?: true}) do
+    "Broadcasts with this cluster's label were refused. If their sender belongs to this cluster, give both nodes " <>
+      "the same multicast_addr and broadcast_fallback, and check that multicast_if has their network"
+  end
+
   defp by_facts(code, %{resolver: :erl_epmd}) when code in [:name_unresolved, :name_loopback] do
     "For the option resolve, this VM needs the flag -epmd_module Elixir.NativeGossip.Epmd, in a release in rel/vm.args.eex"
   end

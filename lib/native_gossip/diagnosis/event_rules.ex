@@ -37,6 +37,11 @@ defmodule NativeGossip.Diagnosis.EventRules do
   @doc "The finding that an event reports, if any."
   @spec of_event(Event.t()) :: Finding.t() | nil
   def of_event({:packets_refused, %{cause: :doctor}}), do: nil
+
+  def of_event({:packets_refused, %{cause: :twin} = fields} = event) do
+    event_finding(event, :twin, Map.put(fields, :loopback?, Address.loopback_name?(node())))
+  end
+
   def of_event({:packets_refused, fields} = event), do: event_finding(event, fields.cause, fields)
 
   def of_event({:option_warning, fields} = event),

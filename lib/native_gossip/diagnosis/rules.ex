@@ -5,6 +5,7 @@ defmodule NativeGossip.Diagnosis.Rules do
 
   alias NativeGossip.{Finding, Otp, Probe, Status}
   alias NativeGossip.Diagnosis.{Causes, EventRules, Evidence, Table, Thresholds, Witness}
+  alias NativeGossip.Options.Address
   alias NativeGossip.Topology.Event
 
   @typedoc """
@@ -46,7 +47,7 @@ defmodule NativeGossip.Diagnosis.Rules do
         of_hidden(facts.hidden)
       ])
 
-    Finding.sort(if facts.alone?, do: add_alone(findings), else: findings)
+    Finding.sort(if facts.alone?, do: add_alone(findings, status), else: findings)
   end
 
   defp fault_events(status, facts) do
@@ -55,9 +56,15 @@ defmodule NativeGossip.Diagnosis.Rules do
   end
 
   defp refusal_events(status, facts) do
-    for {cause, last} <- status.last_refused,
-        Thresholds.recent?(last.ms, status.interval_ms),
-        not from_twin?(cause, status.last_refused) do
+    recent =
+      Map.filter(status.last_refused, fn {_cause, last} ->
+        Thresholds.recent?(last.ms, status.interval_ms)
+      end)
+
+    # A name of the loopback has no twins, so only its refusals can say why the node is alone.
+    all? = facts.alone? and Address.loopback_name?(status.node)
+
+    for {cause, last} <- recent, all? or not from_twin?(cause, recent) do
       fields = %{cause: cause, alone: facts.alone?, heartbeat_form: status.heartbeat_form}
       {:packets_refused, Map.merge(last, fields)}
     end
@@ -124,9 +131,12 @@ defmodule NativeGossip.Diagnosis.Rules do
   end
 
   @doc "Adds that no other node is heard, unless a finding already explains why."
-  @spec add_alone([Finding.t()]) :: [Finding.t()]
-  def add_alone(findings) do
-    if Enum.all?(findings, &advice?/1), do: [Finding.new(:alone) | findings], else: findings
+  @spec add_alone([Finding.t()], Status.t()) :: [Finding.t()]
+  def add_alone(findings, status) do
+    # The core counts the fallback broadcasts that aren't meant for this node, but doesn't report them.
+    broadcasts? = status.counters.cluster > 0 and not is_map_key(status.last_refused, :cluster)
+    alone = Finding.new(:alone, broadcasts_refused?: broadcasts?)
+    if Enum.all?(findings, &advice?/1), do: [alone | findings], else: findings
   end
 
   @doc "Whether a finding is about the setup, and doesn't keep nodes from meeting by itself."

@@ -27,7 +27,7 @@ defmodule NativeGossip.Doctor.Findings do
       ])
 
     alone? = alone?(facts)
-    all = if alone?, do: Rules.add_alone(all), else: all
+    all = if alone?, do: Rules.add_alone(all, facts.status), else: all
     {notes, findings} = all |> Finding.sort() |> Enum.split_with(&note?(&1, alone?))
 
     if facts.guessed?, do: {without_guesses(findings), notes}, else: {findings, notes}

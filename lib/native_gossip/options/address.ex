@@ -55,6 +55,17 @@ defmodule NativeGossip.Options.Address do
   @spec loopback?(:inet.ip_address()) :: boolean
   def loopback?(address), do: elem(address, 0) == 127 or address == {0, 0, 0, 0, 0, 0, 0, 1}
 
+  @doc "Whether a node name, such as `a@localhost`, leads to the host on which it is dialled."
+  @spec loopback_name?(node | nil) :: boolean
+  def loopback_name?(node) do
+    host = "#{node}" |> String.split("@") |> List.last()
+
+    case parse(host, &:inet.parse_strict_address/1) do
+      {:ok, address} -> loopback?(address)
+      :error -> host == "localhost"
+    end
+  end
+
   @spec multicast?(:inet.ip_address()) :: boolean
   def multicast?({first, _, _, _}), do: first in 224..239
   def multicast?(address), do: elem(address, 0) in 0xFF00..0xFFFF

@@ -1,6 +1,6 @@
 //! Twins on a network that delays or loses packets, and nodes that only look like twins.
 
-use native_gossip_core::{Event, Report};
+use native_gossip_core::{Event, Refusal, Report};
 
 use crate::simulation::{
     Cluster, GROUP, Plan,
@@ -47,6 +47,19 @@ fn names_of_the_loopback_have_no_twins() {
         let mut events = member.machine.node.take_events();
         events.retain(|it| matches!(it, Event::NameShared(_) | Event::PacketsRefused { .. }));
         assert_eq!(events, []);
+    }
+}
+
+#[test]
+fn a_node_without_peers_reports_its_own_name_of_the_loopback_from_another_host() {
+    let mut hosts = Subnet::new();
+    hosts.start(1, "app@localhost");
+    hosts.start(2, "app@localhost");
+    hosts.pass(secs(10));
+    for member in &mut hosts.members {
+        let events = member.machine.node.take_events();
+        let is_reported = |it| matches!(it, &Event::PacketsRefused { cause: Refusal::Twin, .. });
+        assert!(events.iter().any(is_reported), "{events:?}");
     }
 }
 
