@@ -68,6 +68,30 @@ defmodule NativeGossip.Test.Global do
     :ok = Beam.call(beam, :global, :sync, [])
   end
 
+  @doc "Makes a node's `global` show one more field in its state, as that of a later OTP might."
+  @spec change_layout(Beam.t()) :: :ok
+  def change_layout(beam) do
+    server = Beam.call(beam, Process, :whereis, [:global_name_server])
+    proxy = Beam.call(beam, Kernel, :spawn, [__MODULE__, :proxy, [server]])
+    true = Beam.call(beam, Process, :unregister, [:global_name_server])
+    true = Beam.call(beam, Process, :register, [proxy, :global_name_server])
+    :ok
+  end
+
+  @doc false
+  @spec proxy(server :: pid) :: no_return
+  def proxy(server) do
+    receive do
+      {:"$gen_call", from, :info} ->
+        GenServer.reply(from, Tuple.insert_at(GenServer.call(server, :info), 1, :newer))
+
+      message ->
+        send(server, message)
+    end
+
+    proxy(server)
+  end
+
   @doc "Registers and unregisters a name, again and again."
   @spec flicker(name :: term) :: no_return
   def flicker(name) do

@@ -52,7 +52,28 @@ defmodule NativeGossip.Otp.Global do
     end)
   end
 
-  @doc "The view of a node's `global`, or nil if that isn't meant to know all nodes (`connect_all false`, global groups)."
+  @doc """
+  Whether a node's `global` is meant to exchange names with all nodes, which it isn't with `connect_all false` or global groups.
+  This only uses documented settings. It is true if the node doesn't say.
+  """
+  @spec takes_part?(node) :: boolean
+  def takes_part?(node) do
+    questions = [
+      {:application, :get_env, [:kernel, :connect_all]},
+      {:init, :get_argument, [:connect_all]},
+      {:application, :get_env, [:kernel, :global_groups, []]}
+    ]
+
+    or_else(true, fn ->
+      case ask(node, questions) do
+        [_setting, _flag, [_group | _]] -> false
+        [{:ok, connect_all?}, _flag, _no_groups] -> connect_all?
+        [:undefined, flag, _no_groups] -> not match?({:ok, [[~c"false" | _] | _]}, flag)
+      end
+    end)
+  end
+
+  @doc "The view of a node's `global`. It is nil if that doesn't take part, or if its OTP release keeps its state differently."
   @spec view(node, owners :: [node]) :: view | nil
   def view(node, owners \\ []) do
     counting = for owner <- owners, do: {:ets, :select_count, [:global_names, match(owner, true)]}
