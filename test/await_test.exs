@@ -63,6 +63,28 @@ defmodule NativeGossip.AwaitTest do
              Beam.call(new, NativeGossip, :await, [:lan, [nodes: 1]])
   end
 
+  for changed <- [:new, :old] do
+    test "it waits for the names if the #{changed} node's global can't be read" do
+      epmd = Epmd.start_link(address: "127.0.0.1")
+      [old, new] = for name <- ~w(old new), do: Global.start(epmd, name)
+      changed = [old: old, new: new][unquote(changed)]
+      Global.change_layout(changed)
+      :yes = Global.register(old, :singleton)
+      Global.lock(old)
+      Global.connect(new, old)
+
+      await = &Beam.call(new, NativeGossip, :await, [:lan, [nodes: 1, timeout: &1]])
+      assert {:ok, %{names_missing: true}} = await.(300)
+      Global.release(old)
+      assert {:ok, %{names_missing: false}} = await.(60_000)
+      assert Global.owner(new, :singleton) == old.name
+
+      Lan.join(changed, port: FreePort.udp(), multicast_if: "127.0.0.1")
+      assert %{repairs_off: [:global], repair_limits: [:unknown_otp | _]} = Lan.status(changed)
+      assert Lan.warnings(changed) == []
+    end
+  end
+
   test "a node that leaves before its names have come doesn't count" do
     epmd = Epmd.start_link(address: "127.0.0.1")
     [old, new] = for name <- ~w(old new), do: Global.start(epmd, name)
@@ -88,6 +110,9 @@ defmodule NativeGossip.AwaitTest do
         options = [nodes: 1, timeout: 3_600_000]
         assert {:ok, _seen} = Beam.call(beam, NativeGossip, :await, [:lan, options])
       end
+
+      Lan.join(List.last(beams), port: FreePort.udp(), multicast_if: "127.0.0.1")
+      assert :no_names in Lan.status(List.last(beams)).repair_limits
     end
   end
 

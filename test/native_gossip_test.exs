@@ -4,7 +4,7 @@ defmodule NativeGossipTest do
   """
   use ExUnit.Case
 
-  alias NativeGossip.Dev.{Await, FreePort, LogLines}
+  alias NativeGossip.Dev.{Await, FreePort}
   alias NativeGossip.Test.Topology
 
   @moduletag :capture_log
@@ -76,19 +76,6 @@ defmodule NativeGossipTest do
     Supervisor.terminate_child(supervisor, :lan)
     assert refusal(:lan) =~ "Cluster.Supervisor"
     assert refusal(strategy) =~ "isn't a running topology"
-  end
-
-  test "a strategy works where the application is not started" do
-    :ok = Application.stop(:native_gossip)
-    :ok = NativeGossip.Telemetry.detach_log()
-    on_exit(fn -> Application.ensure_all_started(:native_gossip) end)
-    :ok = LogLines.attach(self(), prefix: "[libcluster:lan] ")
-    on_exit(&LogLines.detach/0)
-    supervisor = start([:lan])
-    assert Process.alive?(strategy(supervisor))
-    # It is logged nevertheless.
-    assert_receive {:line, :info, "joined " <> _}
-    assert NativeGossip.topologies() == [lan: strategy(supervisor)]
   end
 
   defp strategy(supervisor) do

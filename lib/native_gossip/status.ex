@@ -9,7 +9,8 @@ defmodule NativeGossip.Status do
   | `peers` | the number of peers in each state of `NativeGossip.Peer` |
   | `unheard` | the nodes in `Node.list/0` that this one has never heard, as with one common seed. They aren't among `peers` |
   | `authentication` | the option of that name |
-  | `repairs_off` | the values of the option `repair` that no topology of this VM has |
+  | `repairs_off` | the [repairs](effects.md#repairs) that don't run, because no topology of this VM wants them or because they can't |
+  | `repair_limits` | why wanted repairs can't run. `:global` is off with `:application_stopped`, `:no_names` or `:unknown_otp`. A part of `:sockets` is off with `:no_tcp_info`, `:old_kernel` or `:tcp_tuned` |
   | `draining` | whether `NativeGossip.drain/1` was called |
   | `heartbeat_form` | `:sealed` (encrypted and signed), `:signed` or `:plain` |
   | `incarnation` | the random number that identifies this run in signed heartbeats, or nil |
@@ -27,6 +28,7 @@ defmodule NativeGossip.Status do
 
   alias NativeGossip.{Finding, Options, Peer}
   alias NativeGossip.Output.Json
+  alias NativeGossip.Repair.Limits
 
   @fields [
     :topology,
@@ -47,7 +49,14 @@ defmodule NativeGossip.Status do
     :faults
   ]
   @enforce_keys @fields
-  defstruct @fields ++ [findings: [], unheard: [], authentication: :compatible, repairs_off: []]
+  defstruct @fields ++
+              [
+                findings: [],
+                unheard: [],
+                authentication: :compatible,
+                repairs_off: [],
+                repair_limits: []
+              ]
 
   @typedoc "A number of milliseconds."
   @type ms :: non_neg_integer
@@ -95,6 +104,7 @@ defmodule NativeGossip.Status do
           unheard: [node],
           authentication: :compatible | :required,
           repairs_off: [:global | :sockets | :address],
+          repair_limits: [atom],
           draining: boolean,
           incarnation: non_neg_integer | nil,
           heartbeat_form: Options.heartbeat_form(),
@@ -137,7 +147,7 @@ defmodule NativeGossip.Status do
       refused: Enum.map(Enum.sort(status.last_refused), &refusal(&1, status)),
       signing: signing(status.readiness),
       accepts: [accepts(status.authentication)],
-      repairs: repairs(status.repairs_off),
+      repairs: repairs(status.repairs_off) ++ Enum.map(status.repair_limits, &Limits.sentence/1),
       finding: Enum.map(status.findings, &"#{&1.level}: #{&1}")
     ]
 

@@ -71,8 +71,13 @@ defmodule NativeGossip.Network.RetryCapTest do
     assert Lan.losses(one) == []
   end
 
-  test "a topology that stops lifts its cap", context do
-    [one, _other] = connect(context.hosts)
+  test "a socket is capped although /proc/sys is hidden, until its topology stops", context do
+    [host, other_host] = context.hosts
+    hide = ~S(mount -t proc -o subset=pid proc /proc && exec "$@")
+    hardened = %{host | enter: host.enter ++ ["unshare", "--mount", "sh", "-c", hide, "sh"]}
+    [one, _other] = connect([hardened, other_host])
+    assert Lan.status(one).repair_limits == []
+
     Network.split(context.network, tl(context.hosts))
     Await.until("it is capped", fn -> settings(one) end, &match?({_timeout, 1_000}, &1))
 
@@ -111,7 +116,8 @@ defmodule NativeGossip.Network.RetryCapTest do
 
       on_socket(one, """
       alias NativeGossip.Repair.RetryCap
-      cap = RetryCap.adjust(nil, socket, NativeGossip.Otp.socket(socket), RetryCap.settings())
+      {:ok, capped} = RetryCap.settings()
+      cap = RetryCap.adjust(nil, socket, NativeGossip.Otp.socket(socket), capped)
       RetryCap.lift(cap)
       cap != nil
       """)
@@ -132,15 +138,17 @@ defmodule NativeGossip.Network.RetryCapTest do
   } do
     beam = Lan.beam(host)
 
-    [lowered, {usual, _}, {raised, _}] =
-      for retries <- [8, 15, 20] do
+    [{:ok, {usual, _}}, {:ok, {raised, _}}, _lowered] =
+      for retries <- [15, 20, 8] do
         Namespace.run(host.enter, ["sh", "-c", "echo #{retries} >/proc/sys/net/ipv4/tcp_retries2"])
 
         Beam.call(beam, RetryCap, :settings, [])
       end
 
-    assert lowered == nil
     assert usual >= 925_000 and raised >= usual + 5 * 120_000
+
+    Lan.join(beam, [])
+    assert %{repairs_off: [], repair_limits: [:tcp_tuned]} = Lan.status(beam)
   end
 
   test "a long round trip gets no cap" do

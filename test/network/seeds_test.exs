@@ -45,6 +45,32 @@ defmodule NativeGossip.Network.SeedsTest do
     assert Enum.count(Lan.lines(first, :info), &(&1 =~ "[seed_unresolved]")) == 1
   end
 
+  @tag :tmp_dir
+  test "a name that gives one record at a time only warns about a peer that really falls silent",
+       %{hosts: [host, second_host, third_host], tmp_dir: folder} do
+    file = Path.join(folder, "hosts")
+    lead(file, "10.77.0.2")
+    [first, second, third] = beams([Host.with_hosts_file(host, file), second_host, third_host])
+    Lan.join(first, seeds: ["app.test"])
+    Lan.join(second, [])
+    Await.until("it has a peer", fn -> Lan.status(first).peers.connected end, &(&1 == 1))
+
+    # The third node calls for a while, as one does whose next answer has other records.
+    Lan.join(third, seeds: ["10.77.0.1"])
+    Await.until("it has both", fn -> Lan.status(first).peers.connected end, &(&1 == 2))
+    Filter.drop_udp(third_host, :output, 45892)
+
+    lead(file, "10.77.0.1")
+    look_up(first)
+    heard_ms = fn -> List.last(Beam.call(first, NativeGossip, :peers, [:lan])).heard_ms end
+    Await.until("the third one is silent", heard_ms, &(&1 > 32_000))
+    assert Enum.flat_map([first, second], &Lan.warnings/1) == []
+
+    lead(file, "10.77.0.3")
+    look_up(first)
+    Await.until("it warns", fn -> Lan.warnings(first) end, &(&1 == [:fell_silent]))
+  end
+
   test "a host that can't send multicast has no warning while seeds reach its peers", %{
     hosts: hosts
   } do

@@ -32,6 +32,8 @@ defmodule NativeGossip.Repair.OddSystemTest do
     Enum.each(beams, &Lan.child(&1, resolve: false, down_after: Patience.ms(6_000)))
     Mesh.await(beams)
     Await.until("it is heard", fn -> Lan.status(odd).peers.connected end, &(&1 == 1))
+    assert {Lan.status(odd).repair_limits, Lan.warnings(odd)} == {[:no_tcp_info], []}
+
     Load.stream(odd, other)
     Network.split(network, [there])
     Load.await_stuck(odd)

@@ -30,7 +30,7 @@ defmodule NativeGossip.RunningNodeTest do
   test "each module is loaded twice, and the old one purged, under a strategy that runs",
        %{beam: beam, strategy: strategy, port: port} do
     parts = parts(beam, strategy)
-    [prober, _sockets, _watchdog, seeds, _loop, _reporter] = parts
+    [prober, _sockets, _mnesia_watch, _watchdog, seeds, _loop, _reporter] = parts
     assert Beam.call(beam, :proc_lib, :translate_initial_call, [prober]) == {Prober, :init, 1}
     assert Beam.call(beam, :proc_lib, :translate_initial_call, [seeds]) == {Seeds, :init, 1}
     modules = modules()

@@ -17,7 +17,7 @@ defmodule NativeGossip.Topology.SeedListTest do
 
     answers = SeedList.look_up(list, :inet, resolver, options[:timeout] || :infinity)
     [{name, answer}] = Enum.take(answers, 1)
-    list |> SeedList.learn(name, answer, options[:at] || 0) |> elem(1)
+    list |> SeedList.learn(name, answer, options[:peers] || [], options[:at] || 0) |> elem(1)
   end
 
   test "each seed has its own targets, and a slow name delays no other" do
@@ -43,6 +43,12 @@ defmodule NativeGossip.Topology.SeedListTest do
       repaired = answer(failed, {:ok, [@db]})
       assert {SeedList.targets(repaired), SeedList.warnings(repaired)} == {[[{@db, 1}]], []}
     end
+  end
+
+  test "a name keeps the address of a peer for as long as that is connected" do
+    list = list("app:1") |> answer({:ok, [@app]}) |> answer({:ok, [@db]}, peers: [@app])
+    assert SeedList.targets(list) == [[{@app, 1}, {@db, 1}]]
+    assert SeedList.targets(answer(list, {:ok, [@db]}, peers: [])) == [[{@db, 1}]]
   end
 
   test "for 15 s, a name that doesn't resolve is an info and is tried every second" do

@@ -34,11 +34,11 @@ defmodule NativeGossip.Topology.SupervisorTest do
   test "a helper that dies comes back, and none outlives its strategy", %{port: port} do
     strategy = start(port, [seeds: "localhost"], @probing)
     loop = Entry.process(Directory.find!(:lan), :loop)
-    [_, _, _, _, _] = killed = helpers(strategy) -- [loop]
+    [_, _, _, _, _, _] = killed = helpers(strategy) -- [loop]
     Enum.each(killed, &Process.exit(&1, :kill))
 
     alive = fn -> Enum.filter(helpers(strategy) -- killed, &is_pid/1) end
-    helpers = Await.until("all are back", alive, &(length(&1) == 6))
+    helpers = Await.until("all are back", alive, &(length(&1) == 7))
     assert loop in helpers
 
     monitors = Enum.map(helpers, &Process.monitor/1)

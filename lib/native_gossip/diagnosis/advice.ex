@@ -21,6 +21,10 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   ## By what was seen
 
+  defp by_facts(:unknown_option, %{option: :enabled}) do
+    "To turn discovery off, use `config :native_gossip, enabled: false`"
+  end
+
   defp by_facts(:unknown_option, %{suggestion: option}) when option != nil do
     "Did you mean #{inspect(option)}?"
   end

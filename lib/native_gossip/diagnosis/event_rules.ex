@@ -68,7 +68,7 @@ defmodule NativeGossip.Diagnosis.EventRules do
   end
 
   def of_event({name, fields})
-      when name in [:name_shared, :global_stuck, :cookie_weak, :seeds_cut] do
+      when name in [:name_shared, :global_stuck, :mnesia_apart, :cookie_weak, :seeds_cut] do
     Finding.new(name, fields)
   end
 

@@ -3,10 +3,9 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   # The facts about a topology at one moment, and the status that follows from them.
 
   alias NativeGossip.{Native, Peer, Status}
-  alias NativeGossip.Diagnosis.{Causes, Rules}
-  alias NativeGossip.Options.Schema
-  alias NativeGossip.Repair.GlobalGuard
-  alias NativeGossip.Topology.{Directory, Entry, Event, Loop, NodeWatch}
+  alias NativeGossip.Diagnosis.{Causes, MnesiaWatch, Rules}
+  alias NativeGossip.Repair.{GlobalGuard, Limits}
+  alias NativeGossip.Topology.{Entry, Event, Loop, NodeWatch}
 
   @typedoc "`peers` is empty unless asked for."
   @type t :: %{
@@ -22,14 +21,34 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   @spec take(Entry.t(), :status | :peers) :: {:ok, t} | {:error, Exception.t()}
   def take(entry, wanted \\ :status) do
     warnings =
-      NodeWatch.warnings(entry) ++
-        GlobalGuard.warnings() ++ entry.warnings ++ Entry.seed_warnings(entry)
+      Enum.concat([
+        NodeWatch.warnings(entry),
+        GlobalGuard.warnings(),
+        MnesiaWatch.warnings(entry),
+        entry.warnings,
+        Entry.note(entry, :seed_warnings)
+      ])
 
-    case Loop.ask(entry, &read(&1, wanted)) do
-      {:ok, reading} -> {:ok, new(reading, entry.topology, entry.options, warnings)}
-      {:error, exception} -> {:error, exception}
+    with {:ok, reading} <- Loop.ask(entry, &read(&1, wanted)) do
+      reading = update_in(reading.status.problems, &without_uncalled(&1, entry))
+      {:ok, new(reading, entry.topology, entry.options, warnings)}
     end
   end
+
+  # A name server may only give some of a name's records. So with a host name as a seed, a peer whose multicast never came
+  # only has to be heard while its address is among the seeds.
+  defp without_uncalled(problems, entry) do
+    case Entry.note(entry, :seed_addresses) do
+      [] -> problems
+      called -> Enum.reject(problems, &uncalled?(&1, called))
+    end
+  end
+
+  defp uncalled?(%{problem: :fell_silent, in_group: false, peer: peer}, called) do
+    peer.address not in called
+  end
+
+  defp uncalled?(_problem, _called), do: false
 
   @spec take!(Entry.t(), :status | :peers) :: t
   def take!(entry, wanted) do
@@ -85,12 +104,14 @@ defmodule NativeGossip.Diagnosis.Snapshot do
 
   # The NIF returns `counters`, `last_refused` and `peers` as keyword lists.
   defp status(fields, topology, options) do
+    {repairs_off, repair_limits} = Limits.current()
+
     %{
       struct(Status, fields)
       | topology: topology,
         authentication: options.authentication,
-        repairs_off:
-          Enum.filter(Schema.repairs() -- options.repair, &(Directory.repairing(&1) == [])),
+        repairs_off: repairs_off,
+        repair_limits: repair_limits,
         unheard: fields.unheard -- Node.list(:hidden),
         counters: Map.new(fields.counters),
         last_refused: Map.new(fields.last_refused),

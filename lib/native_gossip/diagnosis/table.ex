@@ -195,6 +195,10 @@ defmodule NativeGossip.Diagnosis.Table do
      "`global` keeps waiting for {node}, so nodes lack each other's names, and a singleton may run twice",
      "Disconnect it once with Node.disconnect/1. If this comes back, look for a function that hangs while it " <>
        "resolves a name conflict"},
+    {:mnesia_apart, :warning,
+     "{node} is connected and in this node's Mnesia schema, but Mnesia doesn't run on both together",
+     "Start Mnesia after NativeGossip.Await, as the manual's page \"In your application\" shows, and restart the node " <>
+       "that started last. After a netsplit, back up both sides first, because one loses its changes"},
     {:not_asked, :warning, "{asker} isn't connected to {others}, although other nodes see them",
      "Draw the map from one of those nodes too"},
     {:fault, :warning, "{text}", "Read that node's log"},

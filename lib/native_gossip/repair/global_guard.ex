@@ -35,6 +35,9 @@ defmodule NativeGossip.Repair.GlobalGuard do
   @spec topology_started() :: :ok
   def topology_started, do: GenServer.cast(@name, :wake)
 
+  @spec running?() :: boolean
+  def running?, do: Process.whereis(@name) != nil
+
   @doc "The warnings that currently apply. This doesn't wait for the guard."
   @spec warnings() :: [Event.t()]
   def warnings do

@@ -27,17 +27,30 @@ defmodule NativeGossip.Repair.RetryCap do
 
   @untouched {0, @linux_cap}
 
-  @doc "The settings of a capped socket, or nil if this system has no cap, or is set up to give up early."
-  @spec settings() :: settings | nil
+  @doc "The settings of a capped socket, or why this system gets no cap."
+  @spec settings() :: {:ok, settings} | {:error, :old_kernel | :tcp_tuned}
   def settings do
-    with true <- File.exists?("/proc/sys/net/ipv4/tcp_rto_max_ms"),
-         {:ok, text} <- File.read("/proc/sys/net/ipv4/tcp_retries2"),
-         {retries, _newline} when retries >= @linux_retries <- Integer.parse(text) do
-      # Linux derives its timeout from the cap, so a capped socket needs its own. This one outlasts that of an uncapped
-      # socket, whose first ten pauses are together shorter than two long ones.
-      {(retries - 6) * @linux_cap, @cap}
-    else
-      _unsuitable -> nil
+    retries = retries()
+
+    # A sandbox may hide /proc/sys, so this asks a new socket.
+    case TcpInfo.of_new_socket({@tcp, @rto_max, 4}) do
+      <<@linux_cap::32-native>> when retries >= @linux_retries ->
+        # Linux derives its timeout from the cap, so a capped socket needs its own. This one outlasts that of an uncapped
+        # socket, whose first ten pauses are together shorter than two long ones.
+        {:ok, {(retries - 6) * @linux_cap, @cap}}
+
+      <<_cap::32>> ->
+        {:error, :tcp_tuned}
+
+      _unknown_option ->
+        {:error, :old_kernel}
+    end
+  end
+
+  defp retries do
+    case File.read("/proc/sys/net/ipv4/tcp_retries2") do
+      {:ok, text} -> text |> String.trim() |> String.to_integer()
+      {:error, _hidden} -> @linux_retries
     end
   end
 

@@ -34,12 +34,22 @@ defmodule NativeGossip.Repair.Sockets do
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
   @impl true
-  def init(_entry) do
+  def init(entry) do
     # So that terminate/2 is called.
     Process.flag(:trap_exit, true)
     Process.flag(:priority, :high)
     :ok = :net_kernel.monitor_nodes(true, node_type: :all)
-    {:ok, %__MODULE__{capped: RetryCap.settings(), capped_at: now()}, 0}
+    {capped, limits} = abilities()
+    Entry.put_note(entry, :socket_limits, limits)
+    {:ok, %__MODULE__{capped: capped, capped_at: now()}, 0}
+  end
+
+  defp abilities do
+    case TcpInfo.available?() and RetryCap.settings() do
+      {:ok, capped} -> {capped, []}
+      {:error, limit} -> {nil, [limit]}
+      false -> {nil, [:no_tcp_info]}
+    end
   end
 
   @impl true

@@ -28,6 +28,23 @@ defmodule NativeGossip.Repair.TcpInfo do
   @spec option() :: {6, 11, 76} | nil
   def option, do: if(:os.type() == {:unix, :linux}, do: {6, 11, 76})
 
+  @doc "Whether this system shows a socket's progress."
+  @spec available?() :: boolean
+  def available?, do: option() != nil and parse(of_new_socket(option())) != nil
+
+  @doc "The value of any option in a new TCP socket. It is empty if the system doesn't have that option."
+  @spec of_new_socket({level :: integer, option :: integer, size :: pos_integer}) :: binary
+  def of_new_socket({level, option, size}) do
+    with {:ok, socket} <- :socket.open(:inet, :stream, :tcp),
+         answer = :socket.getopt_native(socket, {level, option}, size),
+         _closed = :socket.close(socket),
+         {:ok, value} <- answer do
+      value
+    else
+      {:error, _reason} -> <<>>
+    end
+  end
+
   @doc "Returns nil if the answer is too short, as under an emulator."
   @spec parse(binary) :: t | nil
   def parse(<<_state, _congestion, retransmits, probes, _::binary-4, numbers::binary-68>>) do

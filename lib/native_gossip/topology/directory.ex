@@ -8,6 +8,7 @@ defmodule NativeGossip.Topology.Directory do
 
   alias Cluster.Strategy.State
   alias NativeGossip.{Native, Options}
+  alias NativeGossip.Options.Enabled
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Entry, Event}
 
@@ -71,7 +72,14 @@ defmodule NativeGossip.Topology.Directory do
     end
   end
 
-  defp running([]), do: "Start the child NativeGossip, or Cluster.Supervisor"
+  defp running([]) do
+    if Enabled.enabled?() do
+      "Start the child NativeGossip, or Cluster.Supervisor"
+    else
+      Enabled.explanation()
+    end
+  end
+
   defp running(entries), do: "Running: #{Words.list(entries, &inspect(&1.topology))}"
 
   @doc "The supervisor of a strategy and its child spec, or nil if no supervisor can restart it."

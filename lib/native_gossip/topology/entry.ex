@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.Entry do
   # |---|---|
   # | `:entry` | the strategy, once |
   # | `{:process, role}` | each process, when it starts |
-  # | `:seed_warnings` | `Seeds` |
+  # | `{:note, subject}` | a helper, for the status |
   #
   # `Dialler` owns the contents of `dials`. Both tables are deleted when the strategy stops, so each access has to allow
   # for a missing table.
@@ -44,6 +44,8 @@ defmodule NativeGossip.Topology.Entry do
         }
 
   @type role :: :loop | :reporter | :watchdog | :prober
+
+  @type subject :: :seed_warnings | :seed_addresses | :socket_limits | :mnesia_apart
 
   @doc "Creates the entry of the calling strategy."
   @spec new(State.t(), Native.t(), Options.t(), [Event.t()]) :: t
@@ -103,11 +105,11 @@ defmodule NativeGossip.Topology.Entry do
   @spec process(t, role) :: pid | nil
   def process(entry, role), do: get(entry.table, {:process, role})
 
-  @spec put_seed_warnings(t, [Event.t()]) :: :ok
-  def put_seed_warnings(entry, warnings), do: put(entry.table, :seed_warnings, warnings)
+  @spec put_note(t, subject, list) :: :ok
+  def put_note(entry, subject, list), do: put(entry.table, {:note, subject}, list)
 
-  @spec seed_warnings(t) :: [Event.t()]
-  def seed_warnings(entry), do: get(entry.table, :seed_warnings) || []
+  @spec note(t, subject) :: list
+  def note(entry, subject), do: get(entry.table, {:note, subject}) || []
 
   defp put(table, key, value) do
     true = :ets.insert(table, {key, value})

@@ -29,6 +29,8 @@ defmodule NativeGossip.Topology.Event do
      "`global` had lost track of a connected node, so the two exchange their names again"},
     {:global_stuck, [:global, :stuck], :warning, [:node],
      "an exchange of `global`'s names has waited 20 s for a node"},
+    {:mnesia_apart, [:mnesia, :apart], :warning, [:node],
+     "a connected node that shares this node's Mnesia schema hasn't run with its Mnesia for 40 s"},
     {:clock_off, [:clock, :off], :warning, ~w(node off_ms)a,
      "a node's clock differs from ours, but its heartbeats proved to be new"},
     {:unproven, [:clock, :unproven], :warning, ~w(node off_ms)a,

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Topology.SeedList do
   @moduledoc false
-  # The option `seeds`, and what its host names stand for. A name that stops resolving keeps its addresses.
+  # The option `seeds`, and what its host names stand for. A name that stops resolving keeps its addresses. It also keeps
+  # those of connected peers, because some name servers only give a few records at a time.
 
   alias NativeGossip.Options
   alias NativeGossip.Options.Address
@@ -76,15 +77,17 @@ defmodule NativeGossip.Topology.SeedList do
     end
   end
 
-  @doc "Records the answer for a name, and returns the event that describes it."
-  @spec learn(t, name :: String.t(), answer, now_ms :: integer) :: {Event.t(), t}
-  def learn(list, name, {:ok, addresses}, _now) do
+  @doc "Records the answer for a name, and returns the event that describes it. `peers` are the connected ones."
+  @spec learn(t, name :: String.t(), answer, peers :: [:inet.ip_address()], now_ms :: integer) ::
+          {Event.t(), t}
+  def learn(list, name, {:ok, addresses}, peers, _now) do
     event = {:seed_resolved, %{name: name, addresses: addresses}}
-    list = %{list | addresses: Map.put(list.addresses, name, addresses)}
+    kept = Enum.filter(Map.get(list.addresses, name, []), &(&1 in peers))
+    list = %{list | addresses: Map.put(list.addresses, name, :lists.usort(addresses ++ kept))}
     {event, %{list | failures: Map.delete(list.failures, name)}}
   end
 
-  def learn(list, name, {:error, reason}, now) do
+  def learn(list, name, {:error, reason}, _peers, now) do
     {since, _earlier_event} = Map.get(list.failures, name, {now, nil})
     event = {:seed_unresolved, %{name: name, reason: reason, expected: now - since < @grace}}
     {event, %{list | failures: Map.put(list.failures, name, {since, event})}}
@@ -100,6 +103,11 @@ defmodule NativeGossip.Topology.SeedList do
     |> Enum.map(fn targets -> Enum.filter(targets, &(&1 in kept)) end)
     |> Enum.reject(&(&1 == []))
   end
+
+  @doc "The addresses that get heartbeats, once a host name has resolved. Otherwise an empty list."
+  @spec called(t) :: [:inet.ip_address()]
+  def called(list) when list.addresses == %{}, do: []
+  def called(list), do: for({address, _port} <- Enum.concat(targets(list)), do: address)
 
   @doc "The findings that apply now, as events."
   @spec warnings(t) :: [Event.t()]

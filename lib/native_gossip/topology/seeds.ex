@@ -28,23 +28,26 @@ defmodule NativeGossip.Topology.Seeds do
   def handle_info(:round, %{entry: entry} = state) do
     family = Address.family(entry.options.multicast_addr)
     answers = SeedList.look_up(state.list, family, &:inet.getaddrs/2, @timeout_ms)
-    state = Enum.reduce(answers, state, &learn/2)
-    Process.send_after(self(), :round, SeedList.pause(state.list, connected_addresses(entry)))
+    peers = connected_addresses(entry)
+    state = Enum.reduce(answers, state, &learn(&2, &1, peers))
+    Process.send_after(self(), :round, SeedList.pause(state.list, peers))
     {:noreply, state}
   end
 
   def handle_info(_stray, state), do: {:noreply, state}
 
-  defp learn({name, answer}, state) do
-    {event, list} = SeedList.learn(state.list, name, answer, System.monotonic_time(:millisecond))
+  defp learn(state, {name, answer}, peers) do
+    now = System.monotonic_time(:millisecond)
+    {event, list} = SeedList.learn(state.list, name, answer, peers, now)
     %{state | list: list} |> report(name, event) |> publish()
   end
 
-  # Gives the targets to the loop, and stores the present warnings for the status.
+  # Gives the targets to the loop, and notes them and the present warnings for the status.
   defp publish(%{entry: entry, list: list} = state) do
     :ok = Native.set_seeds(entry.native, SeedList.targets(list))
     warnings = SeedList.warnings(list)
-    Entry.put_seed_warnings(entry, warnings)
+    Entry.put_note(entry, :seed_warnings, warnings)
+    Entry.put_note(entry, :seed_addresses, SeedList.called(list))
 
     case List.keyfind(warnings, :seeds_cut, 0) do
       nil -> state

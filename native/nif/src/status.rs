@@ -90,6 +90,7 @@ fn problem_map<'a>(env: Env<'a>, PeerProblem { problem, lasted, peer }: &PeerPro
         problem: atom(env, problem.name()),
         lasted_ms: millis(*lasted),
         peer: peer_map(env, peer),
+        in_group: peer.was_in_group,
         received: peer.loss.map(|loss| loss.received),
         missing: peer.loss.map(|loss| loss.missing),
     })

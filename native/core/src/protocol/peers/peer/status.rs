@@ -78,6 +78,7 @@ impl Peer {
             source: self.path.map(|path| path.source),
             interface: self.path.and_then(|path| path.interface).and_then(interface),
             heard_ago: now - self.heard_at,
+            was_in_group: self.in_group_at.is_some(),
             form: self.form,
             secret_index: self.secret_index,
             loss: link.map(|link| link.loss()),
