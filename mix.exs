@@ -118,8 +118,8 @@ defmodule NativeGossip.MixProject do
   # `mix docs`, where Hex is installed.
   defp docs do
     guides =
-      ~w(docs/installation.md docs/configuration.md docs/operations.md docs/effects.md) ++
-        ~w(docs/upgrading.md docs/containers.md docs/phoenix.md docs/encryption.md docs/performance.md) ++
+      ~w(docs/installation.md docs/configuration.md docs/application.md docs/operations.md) ++
+        ~w(docs/effects.md docs/upgrading.md docs/containers.md docs/phoenix.md docs/encryption.md docs/performance.md) ++
         ["SECURITY.md"]
 
     internals = ~w(docs/protocol.md ARCHITECTURE.md CONTRIBUTING.md)

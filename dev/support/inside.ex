@@ -74,15 +74,20 @@ defmodule NativeGossip.Dev.Inside do
   @spec stop_cluster :: :ok
   def stop_cluster, do: Supervisor.stop(__MODULE__)
 
-  @doc "Stops the node as SIGTERM does: first the supervisors of `start_application/1` that have a topology, then the VM."
-  @spec stop_node :: :ok
-  def stop_node do
-    for {_topology, strategy} <- NativeGossip.topologies() do
+  @doc "Stops the supervisors of `start_application/1` that have a topology."
+  @spec stop_application :: :ok
+  def stop_application do
+    Enum.each(NativeGossip.topologies(), fn {_topology, strategy} ->
       {:parent, cluster_supervisor} = Process.info(strategy, :parent)
       {:parent, application_supervisor} = Process.info(cluster_supervisor, :parent)
       Supervisor.stop(application_supervisor)
-    end
+    end)
+  end
 
+  @doc "Stops the node as SIGTERM does: first its application, then the VM."
+  @spec stop_node :: :ok
+  def stop_node do
+    :ok = stop_application()
     :init.stop()
   end
 

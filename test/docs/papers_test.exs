@@ -86,7 +86,14 @@ defmodule NativeGossip.PapersTest do
     for [_, code] <- Regex.scan(~r/`([^`\n]+)`/, File.read!(paper)),
         word <- String.split(code),
         word =~ ~r"\A(bin/[\w-]+|[\w/]+/|[\w/-]+\.(rs|exs?|json|toml|sh))\z",
-        word not in ["mix.exs", "doc/", "config.exs", "config/runtime.exs", "bin/my_app"],
+        word not in [
+          "mix.exs",
+          "doc/",
+          "config.exs",
+          "config/runtime.exs",
+          "config/test.exs",
+          "bin/my_app"
+        ],
         do: String.trim_trailing(word, "/")
   end
 
