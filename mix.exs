@@ -16,7 +16,9 @@ defmodule NativeGossip.MixProject do
       # Once the .app file is written, Mix takes a dependency for compiled.
       compilers: List.delete(Mix.compilers(), :app) ++ [:native_gossip, :app],
       elixirc_paths: elixirc_paths(Mix.env()),
-      test_ignore_filters: [&String.starts_with?(&1, ["test/release/", "test/stand_ins/"])],
+      test_ignore_filters: [
+        &String.starts_with?(&1, ["test/project/neighbour/", "test/stand_ins/"])
+      ],
       start_permanent: Mix.env() == :prod,
       build_path: build_path(),
       name: "native_gossip",

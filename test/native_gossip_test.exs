@@ -70,7 +70,7 @@ defmodule NativeGossipTest do
     assert {:lan, other} in NativeGossip.topologies()
   end
 
-  test "a strategy that dies takes its entry along" do
+  test "a topology is no longer found once its strategy has stopped" do
     supervisor = start([:lan])
     strategy = strategy(supervisor)
     Supervisor.terminate_child(supervisor, :lan)

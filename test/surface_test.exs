@@ -31,7 +31,7 @@ defmodule NativeGossip.SurfaceTest do
     %{others: fields() ++ options() ++ events() ++ flags() ++ json()}
   end
 
-  test "nothing that users build on is lost", %{others: others} do
+  test "no public name is removed", %{others: others} do
     lost = @listed -- (exported() ++ others)
 
     assert lost == [],

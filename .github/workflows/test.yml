@@ -41,4 +41,4 @@ jobs:
       - run: cargo clippy --workspace --all-targets --locked -- -D warnings
       - run: cargo test --workspace --locked
       - run: mix deps.get
-      - run: mix test test/options/options_test.exs test/strategy/start_test.exs test/strategy_test.exs test/diagnosis/status_test.exs
+      - run: mix test test/native_gossip/options_test.exs test/native_gossip/strategy/start_test.exs test/native_gossip/strategy_test.exs test/native_gossip/status_test.exs

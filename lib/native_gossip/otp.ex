@@ -1,7 +1,7 @@
 defmodule NativeGossip.Otp do
   @moduledoc false
   # Everything that relies on undocumented parts of Erlang/OTP. It was checked against OTP 25, 27 and 29, and
-  # `test/otp_test.exs` fails if a release changes one of them. At run time, a function then returns its fallback, which
+  # `test/native_gossip/otp_test.exs` fails if a release changes one of them. At run time, a function then returns its fallback, which
   # turns off the feature that needs it. `Otp.Global` has the part about `global`.
 
   alias NativeGossip.Options.Address

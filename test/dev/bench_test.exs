@@ -1,4 +1,4 @@
-defmodule NativeGossip.BenchTest do
+defmodule NativeGossip.Dev.BenchTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.Bench
@@ -16,7 +16,7 @@ defmodule NativeGossip.BenchTest do
     ]
   }
 
-  test "each benchmark says what it is, by a name of its own" do
+  test "each benchmark has a description and a unique name" do
     names = for module <- Bench.all(), do: module.about().name
     assert names == Enum.uniq(names)
 
@@ -57,7 +57,7 @@ defmodule NativeGossip.BenchTest do
              Bench.parse(~w(formation 5 6 7))
   end
 
-  test "what nobody knows is told, and nothing runs" do
+  test "an unknown argument is named, and nothing runs" do
     for {argv, what} <- [
           {["nothing"], "what is nothing?"},
           {["heartbeats", "0"], "what is 0?"},
@@ -70,7 +70,7 @@ defmodule NativeGossip.BenchTest do
     end
   end
 
-  test "--help and plots are no benchmarks" do
+  test "--help and plots run no benchmark" do
     assert Bench.parse(["heartbeats", "--help"]) == :help
     assert Bench.parse(["plots"]) == :plots
   end
@@ -119,7 +119,7 @@ defmodule NativeGossip.BenchTest do
     assert Table.ratio(%{runs: [2, 9]}, %{runs: [1, 3]}) == %{runs: [2.0, 3.0]}
   end
 
-  test "a stand-in is nobody's libcluster" do
+  test "the stand-in isn't reported as a version of libcluster" do
     assert Machine.facts().libcluster != nil == Benchmark.stock?()
   end
 end

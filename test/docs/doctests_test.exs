@@ -1,4 +1,4 @@
-defmodule NativeGossip.DoctestsTest do
+defmodule NativeGossip.Docs.DoctestsTest do
   @moduledoc "What an example in the documentation of any module says is what comes out."
   use ExUnit.Case, async: true
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.EffectsTest do
+defmodule NativeGossip.Docs.EffectsTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.Dev.{Beam, Epmd, FreePort, Lan, Mesh}

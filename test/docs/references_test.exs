@@ -1,34 +1,34 @@
-defmodule NativeGossip.PapersTest do
+defmodule NativeGossip.Docs.ReferencesTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.Options
 
   @third_party "THIRD-PARTY.md"
-  @papers (Path.wildcard("*.md") -- [@third_party]) ++ Path.wildcard("docs/*.md")
+  @pages (Path.wildcard("*.md") -- [@third_party]) ++ Path.wildcard("docs/*.md")
 
-  for paper <- @papers do
-    test "each link of #{paper} to a file of this project leads to one, and to a heading that it has" do
-      paper = unquote(paper)
+  for page <- @pages do
+    test "each link in #{page} leads to an existing file and heading" do
+      page = unquote(page)
 
-      for {file, anchor} <- links(paper) do
-        target = Path.join(Path.dirname(paper), file)
-        assert File.regular?(target), "#{paper} links to #{file}, which is not there"
+      for {file, anchor} <- links(page) do
+        target = Path.join(Path.dirname(page), file)
+        assert File.regular?(target), "#{page} links to #{file}, which is not there"
         assert anchor == nil or anchor in headings(target), "#{file} has no heading ##{anchor}"
       end
     end
   end
 
-  test "each file that a paper names is there" do
+  test "each file that a page names exists" do
     folders = "{lib,native,test,dev,bin,docs,config}"
     files = Enum.flat_map([folders, folders <> "/**"], &Path.wildcard/1)
 
-    for paper <- @papers, name <- files_named(paper) do
+    for page <- @pages, name <- files_named(page) do
       assert Enum.any?(files, &(&1 == name or String.ends_with?(&1, "/" <> name))),
-             "#{paper} names #{name}"
+             "#{page} names #{name}"
     end
   end
 
-  test "the crates that the library is made with are those whose licenses are told" do
+  test "THIRD-PARTY.md lists exactly the crates in the library" do
     tree =
       ~w(tree --locked --package native_gossip_nif --edges normal --target all --all-features) ++
         ~w(--prefix none --format {p})
@@ -48,10 +48,10 @@ defmodule NativeGossip.PapersTest do
            "bin/licenses writes it again"
   end
 
-  test "each config that the papers show is one that a strategy takes" do
+  test "each config in the manual is valid" do
     shown =
-      for paper <- @papers,
-          [_, config] <- Regex.scan(~r/^config: (\[.+\])$/m, File.read!(paper)) do
+      for page <- @pages,
+          [_, config] <- Regex.scan(~r/^config: (\[.+\])$/m, File.read!(page)) do
         {config, _bindings} = Code.eval_string(config)
         Options.validate!(config, :lan)
       end
@@ -59,11 +59,11 @@ defmodule NativeGossip.PapersTest do
     assert shown != []
   end
 
-  test "each file that the package and the documentation are made of is there" do
+  test "each file that the package and the docs list exists" do
     project = Mix.Project.config()
     docs = project[:docs].()
-    assert docs[:extras] -- @papers == ["LICENSE-MIT", "LICENSE-APACHE", @third_party]
-    assert @papers -- docs[:extras] == []
+    assert docs[:extras] -- @pages == ["LICENSE-MIT", "LICENSE-APACHE", @third_party]
+    assert @pages -- docs[:extras] == []
 
     for pattern <- docs[:extras] ++ project[:package][:files], pattern != "precompiled" do
       assert Path.wildcard(pattern) != [], pattern
@@ -71,19 +71,19 @@ defmodule NativeGossip.PapersTest do
   end
 
   # Links elsewhere have a scheme; a link within a page has no file.
-  defp links(paper) do
-    for [_, link] <- Regex.scan(~r/\]\(([^)\s]+)\)/, File.read!(paper)), not (link =~ "://") do
+  defp links(page) do
+    for [_, link] <- Regex.scan(~r/\]\(([^)\s]+)\)/, File.read!(page)), not (link =~ "://") do
       case String.split(link, "#") do
         [file] -> {file, nil}
-        ["", anchor] -> {Path.basename(paper), anchor}
+        ["", anchor] -> {Path.basename(page), anchor}
         [file, anchor] -> {file, anchor}
       end
     end
   end
 
   # What stands between backticks, itself or in a command: bin/demo, peers/, peers/state.rs.
-  defp files_named(paper) do
-    for [_, code] <- Regex.scan(~r/`([^`\n]+)`/, File.read!(paper)),
+  defp files_named(page) do
+    for [_, code] <- Regex.scan(~r/`([^`\n]+)`/, File.read!(page)),
         word <- String.split(code),
         word =~ ~r"\A(bin/[\w-]+|[\w/]+/|[\w/-]+\.(rs|exs?|json|toml|sh))\z",
         word not in [

@@ -1,11 +1,11 @@
 defmodule NativeGossip.DeprecatedTest do
   @moduledoc "Programs written for earlier commits. They call through apply/3 here, because direct calls warn."
-  use NativeGossip.Test.Judge
+  use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.{ClusterMap, Doctor, Events, Peer, Probe}
   alias NativeGossip.Test.{Listener, StandIn}
 
-  test "lists and limits" do
+  test "the old lists and limits still have their values" do
     assert [:malformed, :doctor | _] = apply(Events, :refusals, [])
     assert [:connected, _, _, :backing_off, _, _, :down] = apply(Peer, :state_names, [])
     assert apply(ClusterMap, :timeouts, []) == {6_000, 500..600_000}

@@ -1,4 +1,4 @@
-defmodule NativeGossip.FindingsTest do
+defmodule NativeGossip.FindingTest do
   @moduledoc "From events and states to sentences."
   use ExUnit.Case, async: true
 

@@ -1,7 +1,7 @@
 defmodule NativeGossip.OtpTest do
   @moduledoc """
   Each function of `NativeGossip.Otp` falls back silently if a release of Erlang/OTP changes what it relies on. These tests
-  fail instead. `ignores_exit?/1` needs a dead TLS connection, so `test/network/dead_sockets_test.exs` covers it.
+  fail instead. `ignores_exit?/1` needs a dead TLS connection, so `test/cluster/repair/dead_sockets_test.exs` covers it.
   """
   use ExUnit.Case, async: true
 

@@ -71,7 +71,7 @@ defmodule NativeGossip.ProbeTest do
       assert probe(epmd, connect: :failed).cause == :silent
     end
 
-    test "keeps one atom of a hundred probes, and nothing else", %{epmd: epmd} do
+    test "only keeps one atom after a hundred probes", %{epmd: epmd} do
       b = beam(epmd, name: "b@127.0.0.1", args: ["+zdntgc", "1"])
       :ok = Beam.call(b, Probed, :watch, [])
 
@@ -92,7 +92,7 @@ defmodule NativeGossip.ProbeTest do
     end
   end
 
-  test "what epmd does is told, with the names that it knows", %{epmd: epmd} do
+  test "each failure of epmd has its cause, with the names that epmd knows", %{epmd: epmd} do
     beam(epmd, name: "c@127.0.0.1")
     assert %{cause: :name_unregistered, facts: %{registered: names}} = probe(epmd)
     assert "c" in names
@@ -110,7 +110,7 @@ defmodule NativeGossip.ProbeTest do
         do: await_cause(&probe(port, &1), cause)
   end
 
-  test "what answers at the node's port is told" do
+  test "each answer at the node's port has its cause" do
     for {port, cause} <- [
           {Listener.refused(), :port_refused},
           {Listener.filtered(), :port_filtered},
@@ -132,7 +132,7 @@ defmodule NativeGossip.ProbeTest do
     assert probe_port(node_saying(status("ok")), tls).cause == :tls_here
   end
 
-  test "a node in whose way nothing stands isn't accused of another cookie" do
+  test "the cookie isn't blamed just because no obstacle is found" do
     port = node_saying([status("ok"), challenge("b@127.0.0.1")])
     assert probe_port(port, connect: :failed).cause == :unknown
     assert probe_port(port, connect: :disconnected).cause == :disconnected
@@ -179,7 +179,7 @@ defmodule NativeGossip.ProbeTest do
              :name_unregistered
   end
 
-  test "what isn't the name of a node is told", %{epmd: epmd} do
+  test "an invalid node name is reported as such", %{epmd: epmd} do
     for node <- [:nonsense, :@, :b@, :"@h", :a@b@c, :"", nil, true] do
       result = probe(epmd, node: node)
       assert result.cause == :invalid_name

@@ -3,7 +3,7 @@ defmodule NativeGossip.StatusTest do
   What a topology says of itself and of its peers: one strategy in this BEAM on the loopback, and each field
   provoked by packets that are made here.
   """
-  use NativeGossip.Test.Judge
+  use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.{Peer, Status}
   alias NativeGossip.Dev.{Await, Inside}
@@ -73,7 +73,7 @@ defmodule NativeGossip.StatusTest do
       assert inspect(status) == "#NativeGossip.Status<#{status}\n>"
     end
 
-    test "has the interfaces that are not there, and why", %{port: port} do
+    test "lists missing interfaces with the reason", %{port: port} do
       start(port, multicast_if: ["lo", "none9"])
       status = NativeGossip.status(:lan)
 
@@ -112,7 +112,7 @@ defmodule NativeGossip.StatusTest do
       assert Enum.any?(lines(status), &(&1 =~ ~r/[1-9]\d* send errors?$/))
     end
 
-    test "of broadcasts has no memberships, and the last echo", %{port: port} do
+    test "with broadcast_only has an echo, but no memberships", %{port: port} do
       start(port, broadcast_only: true, multicast_addr: "127.255.255.255")
       status = NativeGossip.status(:lan)
       assert %{socket: %{broadcast: true, hears_groups: false}, memberships: []} = status
@@ -136,7 +136,7 @@ defmodule NativeGossip.StatusTest do
       assert Enum.any?(lines(status), &(&1 =~ "0 with secret 1, 1 with secret 2, 0 unsigned"))
     end
 
-    test "is a map of what JSON has", %{port: port} = context do
+    test "converts to a map for JSON", %{port: port} = context do
       strategy = start(port, multicast_if: ["lo", "none9"])
       judged(context, strategy, ["noise"])
       map = Status.to_map(NativeGossip.status(:lan))
@@ -168,7 +168,7 @@ defmodule NativeGossip.StatusTest do
                ~r/^#NativeGossip.Peer<"#{@friend}" connected, heard \d.\d s ago from 127.0.0.1:#{from} on lo, sealed and signed, 20.0 % lost, clock \+\d.\d s>$/
     end
 
-    test "is told from one that sends plain, and from one that signs alone",
+    test "shows whether its heartbeats are plain, sealed or signed",
          %{port: port} = context do
       strategy = start(port, seal: false, secret: ["new secret of these tests", secret()])
       judged(context, strategy, [ReferencePeer.encode(:"plain@10.0.0.8")])
@@ -194,7 +194,7 @@ defmodule NativeGossip.StatusTest do
       assert is_integer(ms)
     end
 
-    test "to which an attempt is under way is announced", %{port: port} = context do
+    test "is announced while an attempt is under way", %{port: port} = context do
       start(port, [], connect: {Topology, :ask, [self()]})
       send_packet(context, signed())
       assert_receive {:connect, :"friend@10.0.0.7", task}
@@ -203,7 +203,7 @@ defmodule NativeGossip.StatusTest do
       peer_when("it is connected", &(&1.state == :connected))
     end
 
-    test "that leaves is leaving while it is connected, and has left then",
+    test "that says goodbye is leaving while connected, and then left",
          %{port: port} = context do
       strategy = start(port)
       judged(context, strategy, [signed(seq: 1)])
@@ -233,7 +233,7 @@ defmodule NativeGossip.StatusTest do
       end)
     end
 
-    test "with control characters in its name spoils no terminal", %{port: port} = context do
+    test "with control characters in its name is printed without them", %{port: port} = context do
       strategy = start(port)
       judged(context, strategy, [signed(name: "evil@\u009b31mhost")])
       assert [peer] = NativeGossip.peers(:lan)
@@ -241,7 +241,7 @@ defmodule NativeGossip.StatusTest do
       refute Peer.table([peer]) =~ "\u009b"
     end
 
-    test "is a row of a table, and a map of what JSON has", %{port: port} = context do
+    test "converts to a row of a table, and to a map for JSON", %{port: port} = context do
       strategy = start(port)
       judged(context, strategy, [signed(), signed(name: "a-much-longer-name@10.0.0.8")])
       peers = NativeGossip.peers(:lan)

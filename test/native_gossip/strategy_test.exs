@@ -2,7 +2,7 @@ defmodule NativeGossip.StrategyTest do
   @moduledoc """
   One strategy in this BEAM, and reference peers beside it, over multicast on the loopback.
   """
-  use NativeGossip.Test.Judge
+  use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.Dev.{Await, FreePort, Inside}
   alias NativeGossip.Strategy
@@ -34,7 +34,7 @@ defmodule NativeGossip.StrategyTest do
     end
   end
 
-  test "a name of the host's own letters reaches connect as the atom it is", %{port: port} do
+  test "a host name that isn't ASCII reaches connect unchanged", %{port: port} do
     {:ok, peer} = ReferencePeer.start_link(port: port)
     start_plain(port)
     ReferencePeer.heartbeat(peer, :"a@hößt.de")
@@ -56,7 +56,7 @@ defmodule NativeGossip.StrategyTest do
     assert_receive {:refused, _}
   end
 
-  test "a connected peer costs the strategy nothing more", %{port: port} do
+  test "heartbeats of a connected peer don't reach the strategy", %{port: port} do
     {:ok, peer} = ReferencePeer.start_link(port: port)
     strategy = start_plain(port)
     for _ <- 1..20, do: ReferencePeer.heartbeat(peer, :"friend@10.0.0.7")
@@ -65,7 +65,7 @@ defmodule NativeGossip.StrategyTest do
     refute_received {:connect, _}
   end
 
-  test "of a peer that is announced again and again a line is logged when its state changes", %{
+  test "repeated attempts only log changes of a peer's state", %{
     port: port
   } do
     {:ok, peer} = ReferencePeer.start_link(port: port)
@@ -111,7 +111,7 @@ defmodule NativeGossip.StrategyTest do
     end
   end
 
-  test "connects that do not return keep nobody waiting", %{port: port} do
+  test "attempts that hang don't delay others", %{port: port} do
     {:ok, peer} = ReferencePeer.start_link(port: port)
     strategy = start_plain(port, [], connect: {Topology, :ask, [self()]})
     nodes = for n <- 1..40, do: :"n#{n}@10.0.0.7"
@@ -121,7 +121,7 @@ defmodule NativeGossip.StrategyTest do
     assert %{over_limit: 0} = NativeGossip.counters(strategy)
   end
 
-  test "a node that nodeup tells of is connected to no more, where list_nodes is the default", %{
+  test "with the default list_nodes, :nodeup ends the attempts to connect", %{
     port: port
   } do
     {:ok, peer} = ReferencePeer.start_link(port: port)
@@ -148,7 +148,7 @@ defmodule NativeGossip.StrategyTest do
     refute_received {:connect, :"friend@10.0.0.7"}
   end
 
-  test "a node that is connected by the user's own connect or list_nodes is asked for again after 5 s",
+  test "with a custom connect or list_nodes, a connected peer is checked again after 5 s",
        %{
          port: port
        } do

@@ -1,6 +1,6 @@
 defmodule NativeGossip.TelemetryTest do
   @moduledoc "The events of a running strategy, its log, and its metrics."
-  use NativeGossip.Test.Judge
+  use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.{Events, Telemetry}
   alias NativeGossip.Test.ReferencePeer
@@ -31,7 +31,7 @@ defmodule NativeGossip.TelemetryTest do
 
   defp logged?, do: Enum.any?(:telemetry.list_handlers([:native_gossip]), &(&1.id == @log))
 
-  test "who joins, whose packet is refused, who cannot be connected to and who leaves is seen",
+  test "a join, a refusal, a connection and a drain each emit an event",
        %{port: port} do
     {:ok, peer} = ReferencePeer.start_link(port: port)
     start(port, secret: nil)
@@ -63,7 +63,7 @@ defmodule NativeGossip.TelemetryTest do
     assert %{target: {{127, 255, 255, 255}, ^port}} = await_event(:broadcast_chosen)
   end
 
-  test "heartbeats are seen with the debug flag alone", %{port: port} do
+  test "heartbeats only emit events with the debug flag", %{port: port} do
     {:ok, peer} = ReferencePeer.start_link(port: port)
     start(port, secret: nil)
     ReferencePeer.heartbeat(peer, :"friend@10.0.0.7")

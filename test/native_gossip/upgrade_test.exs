@@ -21,7 +21,7 @@ defmodule NativeGossip.UpgradeTest do
     %{epmd: Epmd.start_link(address: "127.0.0.1"), ports: {FreePort.udp(), FreePort.udp()}}
   end
 
-  test "whoever is connected stays connected, up and down, and others are found afterwards",
+  test "an upgrade and a downgrade keep the connections, and new nodes are found afterwards",
        context do
     [upgraded, peer] = for n <- 1..2, do: start(n, context)
     Mesh.await([upgraded, peer])
@@ -66,7 +66,7 @@ defmodule NativeGossip.UpgradeTest do
     Mesh.await([beam, start(2, context)])
   end
 
-  test "what Erlang and a poller call is there at every step, up and down", context do
+  test "all modules stay loaded during an upgrade and a downgrade", context do
     beam = start(1, context, resolve: true)
     original = to_string(Beam.call(beam, :code, :lib_dir, [:native_gossip]))
     version = version(beam)
@@ -114,11 +114,11 @@ defmodule NativeGossip.UpgradeTest do
   end
 
   for {what, parent} <- [
-        {"nobody", :nobody},
-        {"a dynamic supervisor", :dynamic},
-        {"a supervisor that forgets it", :temporary}
+        {"without a supervisor", :nobody},
+        {"under a dynamic supervisor", :dynamic},
+        {"that is a temporary child", :temporary}
       ] do
-    test "what #{what} started is not stopped, and nothing else is", context do
+    test "a strategy #{what} cancels the upgrade before anything stops", context do
       beam = start(1, context)
       %{ports: {port, _}} = context
       :ok = Beam.call(beam, Topology, :start_alone, [unquote(parent), port])
@@ -132,7 +132,7 @@ defmodule NativeGossip.UpgradeTest do
     end
   end
 
-  test "stopped twice and started once, all run again; what ran already is no failure", context do
+  test "all topologies restart, even if stopped twice or running already", context do
     beam = start(1, context)
     [lan, wan] = strategies(beam)
     Beam.call(beam, NativeGossip.Upgrade, :stop_topologies, [])

@@ -1,12 +1,12 @@
 defmodule NativeGossip.Test.Release do
   @moduledoc """
-  The project in `test/release`, which uses this one as its users do: makes a release of it and runs it.
+  The project in `test/project/neighbour`, which uses this one as its users do: makes a release of it and runs it.
 
   The environment of every call is one that `environment/3` returned.
   """
   alias NativeGossip.Dev.{Await, Epmd, OsProcess}
 
-  @project Path.expand("../release", __DIR__)
+  @project Path.expand("../project/neighbour", __DIR__)
   @stand_in Path.expand("../stand_ins/libcluster", __DIR__)
 
   @type environment :: [{String.t(), String.t()}]

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Test.Witness do
+defmodule NativeGossip.Test.Sniffer do
   @moduledoc """
   Reads every packet of the group inside a node, as the stock strategy and as another implementation of the
   signatures would, and counts what it saw. Started by a call into the node, it outlives its caller.

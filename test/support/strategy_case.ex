@@ -1,9 +1,9 @@
-defmodule NativeGossip.Test.Judge do
+defmodule NativeGossip.Test.StrategyCase do
   @moduledoc """
   The frame of a test of one strategy in this BEAM, with a secret, on the loopback, and of packets that are sent
   to it alone.
 
-      use NativeGossip.Test.Judge
+      use NativeGossip.Test.StrategyCase
 
   Each test is given `%{port: port, socket: socket}`. The heartbeats are made by
   `NativeGossip.Test.SignedHeartbeat`, which knows nothing of the code under test. A connection attempt tells
@@ -30,7 +30,7 @@ defmodule NativeGossip.Test.Judge do
     quote do
       use ExUnit.Case, async: false
 
-      import NativeGossip.Test.Judge
+      import NativeGossip.Test.StrategyCase
 
       @moduletag :capture_log
 

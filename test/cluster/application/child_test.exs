@@ -1,4 +1,4 @@
-defmodule NativeGossip.ChildTest do
+defmodule NativeGossip.Cluster.Application.ChildTest do
   @moduledoc "The child of the README, and the page that shows its cluster."
   use NativeGossip.Test.LanCase
 

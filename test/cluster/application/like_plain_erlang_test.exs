@@ -1,5 +1,8 @@
 for carrier <- [:tcp, :tls] do
-  defmodule Module.concat(NativeGossip.Network.LikePlainErlangTest, String.upcase("#{carrier}")) do
+  defmodule Module.concat(
+              NativeGossip.Cluster.Application.LikePlainErlangTest,
+              String.upcase("#{carrier}")
+            ) do
     @moduledoc "Everyday actions have the same outcomes, and deliver the same messages, with the child as without it."
     use NativeGossip.Test.LanCase
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.SingletonTest do
+defmodule NativeGossip.Cluster.Application.SingletonTest do
   @moduledoc "The example of `docs/application.md`, as it stands there, on three hosts."
   use NativeGossip.Test.LanCase
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.AdviceTest do
+defmodule NativeGossip.Cluster.Diagnosis.AdviceTest do
   @moduledoc "Advice names the missing piece, and doesn't contradict what the node knows."
   use NativeGossip.Test.LanCase
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.PresentTest do
+defmodule NativeGossip.Cluster.Diagnosis.CurrentFindingsTest do
   @moduledoc "Findings follow the present, and show their evidence."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 

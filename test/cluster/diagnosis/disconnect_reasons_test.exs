@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.LeavingTest do
+defmodule NativeGossip.Cluster.Diagnosis.DisconnectReasonsTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Network}

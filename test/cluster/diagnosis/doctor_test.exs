@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.DoctorTest do
+defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
   @moduledoc "The doctor in a VM without a name, as under Mix, next to real nodes."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 

@@ -1,4 +1,4 @@
-defmodule Mix.Tasks.NativeGossip.ChildrenTest do
+defmodule NativeGossip.Cluster.Diagnosis.MixTasksTest do
   @moduledoc "Both tasks beside a healthy cluster of the README's children, with default names that no DNS knows."
   use NativeGossip.Test.LanCase
 

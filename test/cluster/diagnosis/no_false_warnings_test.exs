@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.EverydayTest do
+defmodule NativeGossip.Cluster.Diagnosis.NoFalseWarningsTest do
   @moduledoc "Four nodes with Erlang's defaults and ours."
   use NativeGossip.Test.LanCase
 

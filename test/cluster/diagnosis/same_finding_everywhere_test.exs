@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.OneAnswer do
+defmodule NativeGossip.Cluster.Diagnosis.SameFindingEverywhereTest.Assertions do
   @moduledoc "For a fault between real hosts, log, status, doctor and map give the same code and the same sentence."
   import ExUnit.Assertions
 
@@ -6,7 +6,7 @@ defmodule NativeGossip.Network.OneAnswer do
   alias NativeGossip.{Doctor, Finding}
   alias NativeGossip.Dev.Lan
 
-  def assert_one_answer(beam, code) do
+  def assert_same_finding(beam, code) do
     logged = fn -> Enum.find(Lan.lines(beam), &String.starts_with?(&1, "[#{code}] ")) end
     line = Await.until("#{code} is logged", logged, & &1, within: 120_000)
 
@@ -21,10 +21,10 @@ defmodule NativeGossip.Network.OneAnswer do
   end
 end
 
-defmodule NativeGossip.Network.OneAnswerTest do
+defmodule NativeGossip.Cluster.Diagnosis.SameFindingEverywhereTest do
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
-  import NativeGossip.Network.OneAnswer
+  import NativeGossip.Cluster.Diagnosis.SameFindingEverywhereTest.Assertions
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
   alias NativeGossip.Dev.Network.Filter
@@ -37,18 +37,18 @@ defmodule NativeGossip.Network.OneAnswerTest do
     %{here: here, there: there, one: Lan.beam(here)}
   end
 
-  test "a closed distribution port", %{here: here, there: there, one: one} do
+  test "all views name a closed distribution port", %{here: here, there: there, one: one} do
     other = Lan.beam(there, args: ~w(-kernel inet_dist_listen_min 9100))
     Filter.guard_port(there, 9100, "reject with tcp reset")
     Filter.refuse_connections(here)
     Enum.each([one, other], &Lan.join(&1, []))
-    assert_one_answer(one, :port_refused)
+    assert_same_finding(one, :port_refused)
   end
 
-  test "different cookies, until they are corrected", %{there: there, one: one} do
+  test "all views name different cookies, until they are corrected", %{there: there, one: one} do
     other = Lan.beam(there, cookie: "another")
     Enum.each([one, other], &Lan.join(&1, []))
-    assert_one_answer(one, :cookie)
+    assert_same_finding(one, :cookie)
     assert ["[cookie] " <> _] = Lan.lines(one, :warning)
 
     Beam.call(other, Node, :set_cookie, [:native_gossip])
@@ -57,23 +57,24 @@ defmodule NativeGossip.Network.OneAnswerTest do
     assert Beam.call(one, NativeGossip, :status, [:lan]).findings == []
   end
 
-  test "different secrets", %{there: there, one: one} do
+  test "all views name different secrets", %{there: there, one: one} do
     Lan.join(one, secret: @secret)
     Lan.join(Lan.beam(there), secret: "another " <> @secret)
-    assert_one_answer(one, :undecryptable)
+    assert_same_finding(one, :undecryptable)
   end
 
-  test "a name with the wrong address", %{here: here, there: there, one: one} = context do
+  test "all views name a host name with the wrong address",
+       %{here: here, there: there, one: one} = context do
     other = Lan.beam(%{there | address: Lan.host(context.network, 3).address})
     Filter.refuse_connections(here)
     Enum.each([one, other], &Lan.join(&1, []))
-    assert_one_answer(one, :name_elsewhere)
+    assert_same_finding(one, :name_elsewhere)
   end
 
-  test "a firewall that drops UDP", %{here: here, one: one} do
+  test "all views name a firewall that drops UDP", %{here: here, one: one} do
     Filter.drop_udp(here, :input, 45_892)
     Lan.join(one, [])
-    assert_one_answer(one, :no_echo)
+    assert_same_finding(one, :no_echo)
   end
 
   @tag :tmp_dir
@@ -90,21 +91,21 @@ defmodule NativeGossip.Network.OneAnswerTest do
   end
 end
 
-defmodule NativeGossip.Network.OneSlowAnswerTest do
+defmodule NativeGossip.Cluster.Diagnosis.SameFindingEverywhereTest.Timeouts do
   @moduledoc "These wait for Erlang's timeouts, so they run alongside the others."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
-  import NativeGossip.Network.OneAnswer
+  import NativeGossip.Cluster.Diagnosis.SameFindingEverywhereTest.Assertions
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
   alias NativeGossip.Dev.Network.Filter
 
-  test "an epmd that doesn't answer", %{network: network} do
+  test "all views name an epmd that doesn't answer", %{network: network} do
     hosts = Enum.map(1..2, &Lan.host(network, &1))
     [one, _] = beams = Enum.map(hosts, &Lan.beam/1)
     Enum.each(hosts, &Filter.guard_port(&1, 4369, "drop"))
     Enum.each(beams, &Lan.join(&1, []))
-    assert_one_answer(one, :epmd_filtered)
+    assert_same_finding(one, :epmd_filtered)
   end
 
   test "two nodes that a firewall separates name the port, until they connect", %{
@@ -136,7 +137,7 @@ defmodule NativeGossip.Network.OneSlowAnswerTest do
   end
 end
 
-defmodule NativeGossip.Network.OnePairTest do
+defmodule NativeGossip.Cluster.Diagnosis.SameFindingEverywhereTest.Pair do
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
   alias NativeGossip.Dev.{Await, Lan}

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.DeadSeedsTest do
+defmodule NativeGossip.Cluster.Discovery.DeadSeedsTest do
   @moduledoc """
   Packets that wait in the kernel for hosts which aren't there hold up nothing else,
   and the kernel reports which hosts these are.
@@ -10,7 +10,7 @@ defmodule NativeGossip.Network.DeadSeedsTest do
   alias NativeGossip.Test.Requirement
 
   @tag skip: Requirement.netns() || Requirement.losses_told()
-  test "with 252 seeds of which one lives, one line names the dead ones, and the living one is sent most heartbeats",
+  test "251 dead seeds take one log line, and the live one still gets most heartbeats",
        %{network: network} do
     [_, seed_host, _] = hosts = Enum.map(1..3, &Lan.host(network, &1))
     Filter.drop_multicast(seed_host)

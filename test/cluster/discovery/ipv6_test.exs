@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.IPv6Test do
+defmodule NativeGossip.Cluster.Discovery.IPv6Test do
   @moduledoc """
   The system's IPv6 joins by index and link-local sources
   work, and nodes that have only IPv6 are connected by Erlang.

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.LateNameTest do
+defmodule NativeGossip.Cluster.Discovery.LateNameTest do
   @moduledoc """
   The name that `Node.start/1` gives a running BEAM reaches
   the loop inside its NIF.
@@ -8,7 +8,7 @@ defmodule NativeGossip.Network.LateNameTest do
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
   alias NativeGossip.Dev.Network.Filter
 
-  test "a node without a name is silent and after a while says so once; it joins when it gets one",
+  test "a node without a name sends nothing, warns once, and joins when it gets one",
        %{network: network} do
     [early] = Lan.beams(network, [1])
     late_host = Lan.host(network, 2)

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.MulticastTest do
+defmodule NativeGossip.Cluster.Discovery.MulticastTest do
   @moduledoc """
   The kernel delivers the groups that were joined and no
   others, whatever else is joined on the host.

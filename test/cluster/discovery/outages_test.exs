@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.OutagesTest do
+defmodule NativeGossip.Cluster.Discovery.OutagesTest do
   @moduledoc "Real connections are made despite losses, and again after they break."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.ReachTest do
+defmodule NativeGossip.Cluster.Discovery.ScopeTest do
   @moduledoc "Discovery reaches as far as the config and the routes say, and no further."
   use NativeGossip.Test.LanCase
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.SeedsTest do
+defmodule NativeGossip.Cluster.Discovery.SeedsTest do
   @moduledoc """
   Unicast arrives where multicast does not, and the system's
   resolver follows a name.
@@ -16,7 +16,7 @@ defmodule NativeGossip.Network.SeedsTest do
     {:ok, hosts: hosts}
   end
 
-  test "without any multicast, seeds that one node has make a cluster of all", %{hosts: hosts} do
+  test "without multicast, the seeds of one node connect all nodes", %{hosts: hosts} do
     beams = [first | others] = beams(hosts)
     deaf(others)
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.ClustersTest do
+defmodule NativeGossip.Cluster.Discovery.SeparateClustersTest do
   @moduledoc """
   Real nodes in one group are not connected across labels or
   secrets, and one that leaves is dialled by nobody.
@@ -65,7 +65,7 @@ defmodule NativeGossip.Network.ClustersTest do
     assert Lan.lines(first, :warning) == []
   end
 
-  test "a node that was drained is dialled by nobody, until it starts again", %{network: network} do
+  test "a drained node isn't dialled until its strategy restarts", %{network: network} do
     [leaving | others] = beams = Lan.beams(network, 1..3, connect_all: false)
     Enum.each(beams, &Lan.join(&1, secret: @secret))
     Mesh.await(beams)

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.SharedPortTest do
+defmodule NativeGossip.Cluster.Discovery.SharedPortTest do
   @moduledoc """
   Sockets of several VMs on one port are all given what they
   joined.
@@ -19,7 +19,7 @@ defmodule NativeGossip.Network.SharedPortTest do
     assert Enum.map(beams, &OsProcess.udp_sockets(&1.os_pid, @port)) == [1, 1, 1]
   end
 
-  test "topologies in one VM find each their own nodes, on a shared port or one of their own",
+  test "each topology of a VM finds its own nodes, on a shared or a separate port",
        %{network: network} do
     beams = [hub, open, sealed, other] = Lan.beams(network, 1..4, connect_all: false)
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.TwinsTest do
+defmodule NativeGossip.Cluster.Discovery.TwinsTest do
   @moduledoc "A deploy starts a node with the name of one that still runs."
   use NativeGossip.Test.LanCase
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.RouteTest do
+defmodule NativeGossip.Cluster.Interfaces.DefaultRouteTest do
   @moduledoc """
   Where the system says that it routes a group, and on how many
   interfaces it lets a socket join.
@@ -13,7 +13,7 @@ defmodule NativeGossip.Network.RouteTest do
     {:ok, host: host, beams: Enum.map(hosts, &Lan.beam/1)}
   end
 
-  test "a VPN that takes the default route takes no node off its network, and its end neither",
+  test "a node stays on its LAN while a VPN takes the default route and returns it",
        %{host: host, beams: [travelling | _] = beams} do
     Namespace.ip(host.enter, ["route del 224.0.0.0/4", "route add default dev eth0 metric 100"])
     Enum.each(beams, &Lan.join(&1, []))
@@ -39,7 +39,7 @@ defmodule NativeGossip.Network.RouteTest do
   end
 
   # The kernel lists interfaces by their index, and counts the memberships of a socket.
-  test "where there are more interfaces than memberships, that of the route is joined, and one line tells",
+  test "with more interfaces than memberships, the routed one is joined and one line is logged",
        %{host: host, beams: [crowded | _] = beams} do
     Interface.unplug(host)
     bridges = for n <- 1..24, do: "br#{n}"

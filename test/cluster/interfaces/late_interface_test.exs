@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.LateInterfaceTest do
+defmodule NativeGossip.Cluster.Interfaces.LateInterfaceTest do
   @moduledoc """
   What the system lists, routes and joins follows a link and
   an address that come.
@@ -23,7 +23,7 @@ defmodule NativeGossip.Network.LateInterfaceTest do
     end)
   end
 
-  test "an address in multicast_if that no interface has is told once, and used when it is there",
+  test "a missing address in multicast_if is logged once, and used when it appears",
        %{network: network} do
     host = Lan.host(network, 2, address: false)
     told = ["[interface_missing]", host.address]

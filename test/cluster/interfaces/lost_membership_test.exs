@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.LostMembershipTest do
+defmodule NativeGossip.Cluster.Interfaces.LostMembershipTest do
   @moduledoc """
   A membership that is gone gives no error, and a bridge that
   forgot a member learns it from a join that is told again.
@@ -17,7 +17,7 @@ defmodule NativeGossip.Network.LostMembershipTest do
     {:ok, hosts: Enum.map(1..2, &Lan.host(network, &1))}
   end
 
-  test "a membership that somebody else ended is missed by the echo and joined again",
+  test "a membership that was removed is renewed once the echo is missing",
        %{hosts: hosts} do
     [_witness, struck] = joined(hosts)
     before = Lan.lines(struck)
@@ -31,7 +31,7 @@ defmodule NativeGossip.Network.LostMembershipTest do
     assert over =~ "cleared: [no_echo]"
   end
 
-  test "a membership that went with an interface made again at once is joined again",
+  test "a membership is renewed after its interface is recreated at once",
        %{hosts: [_, host] = hosts} do
     [_witness, struck] = joined(hosts)
     before = Lan.lines(struck)
@@ -47,7 +47,7 @@ defmodule NativeGossip.Network.LostMembershipTest do
   end
 
   @tag skip: Requirement.netns() || Requirement.bridge_groups()
-  test "a membership that a switch forgot is missed by the silence of others and told again",
+  test "a membership that a switch forgot is renewed once the peers fall silent",
        %{hosts: [_, host] = hosts} do
     Filter.snoop(host)
     beams = joined(hosts)

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.ReplacedInterfaceTest do
+defmodule NativeGossip.Cluster.Interfaces.ReplacedInterfaceTest do
   @moduledoc """
   The kernel forgets memberships with an interface, and sends
   by the one that is made in its place.
@@ -13,7 +13,7 @@ defmodule NativeGossip.Network.ReplacedInterfaceTest do
         {"its address, at once", true, 0},
         {"another address", "10.77.0.22", 10}
       ] do
-    test "a node whose interface was removed and made again with #{what} is heard and hears",
+    test "heartbeats pass both ways after an interface is recreated with #{what}",
          %{network: network} do
       {host, [witness, struck] = beams} = pair(network)
 

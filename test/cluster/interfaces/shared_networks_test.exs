@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.PathsTest do
+defmodule NativeGossip.Cluster.Interfaces.SharedNetworksTest do
   @moduledoc "The child finds its peers on every network that it shares with them, with default names and no DNS."
   use NativeGossip.Test.LanCase
 
@@ -24,7 +24,7 @@ defmodule NativeGossip.Network.PathsTest do
     Namespace.ip(host.enter, commands)
   end
 
-  test "without multicast, and without a route", %{network: network} do
+  test "nodes meet without multicast, and without a route", %{network: network} do
     hosts = Enum.map(1..3, &Lan.host(network, &1))
     Enum.each(hosts, &Filter.drop_multicast/1)
     Enum.each(hosts, &Namespace.ip(&1.enter, ["route del 224.0.0.0/4"]))
@@ -36,7 +36,7 @@ defmodule NativeGossip.Network.PathsTest do
     assert Enum.flat_map(beams, &Lan.lines(&1, :warning)) == []
   end
 
-  test "on a second network, where the broadcasts then stop", %{network: network} do
+  test "nodes meet on a second network, where the broadcasts then stop", %{network: network} do
     hosts = [Lan.host(network, 1, lans: [0, 1]), Lan.host(network, 2, lans: [1])]
     [one, _] = beams = Enum.map(hosts, &start/1)
 
@@ -45,7 +45,9 @@ defmodule NativeGossip.Network.PathsTest do
     Await.until("only the empty network has them", fn -> broadcasts(one) end, &(&1 == expected))
   end
 
-  test "behind 30 bridges, of which one can't send, without a warning", %{network: network} do
+  test "nodes meet without a warning behind 30 bridges, of which one can't send", %{
+    network: network
+  } do
     [crowded, _] = hosts = Enum.map(1..2, &Lan.host(network, &1))
     Interface.unplug(crowded)
     add_bridges(crowded, 30)
@@ -60,7 +62,7 @@ defmodule NativeGossip.Network.PathsTest do
     assert {Lan.lines(one, :warning), Lan.warnings(one)} == {[], []}
   end
 
-  test "through a seed on the ninth interface", %{network: network} do
+  test "nodes meet through a seed on the ninth interface", %{network: network} do
     hosts = Enum.map(1..2, &Lan.host(network, &1, lans: [1]))
     Enum.each(hosts, &Interface.unplug(&1, 1))
     Enum.each(hosts, &add_bridges(&1, 8))
@@ -69,7 +71,7 @@ defmodule NativeGossip.Network.PathsTest do
     Mesh.await(Enum.map(hosts, &start(&1, seeds)))
   end
 
-  test "but not the nodes of another group, even if they use the fallback", %{network: network} do
+  test "nodes of different groups stay apart, even with the fallback", %{network: network} do
     hosts = Enum.map(1..3, &Lan.host(network, &1))
     Enum.each(hosts, &Filter.drop_multicast/1)
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.TwoNetworksTest do
+defmodule NativeGossip.Cluster.Interfaces.TwoNetworksTest do
   @moduledoc """
   The system sends each heartbeat by the interface that it is
   meant for, and hears the group on each on which it was joined.
@@ -27,7 +27,9 @@ defmodule NativeGossip.Network.TwoNetworksTest do
         "every interface": :all,
         "the names and addresses in a list": ["eth0", "10.78.0.1"]
       ] do
-    test "a host joins on #{form}: the nodes of both its networks", %{beams: [n1, n2, n3] = beams} do
+    test "a host that joins on #{form} finds the nodes of both networks", %{
+      beams: [n1, n2, n3] = beams
+    } do
       Lan.join(n1, multicast_if: unquote(multicast_if))
 
       await(beams, %{n1.name => [n2.name, n3.name], n2.name => [n1.name], n3.name => [n1.name]})
@@ -54,7 +56,7 @@ defmodule NativeGossip.Network.TwoNetworksTest do
   end
 
   @tag skip: Requirement.netns() || Requirement.groups_apart()
-  test "two VMs of one host, each on an interface of its own, hear each only its network",
+  test "two VMs on different interfaces of one host each hear only their own network",
        %{hub: hub, beams: [n1, n2, n3]} do
     other = Lan.beam(hub, name: "other")
     Lan.join(n1, multicast_if: "eth0")

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.MovingTest do
+defmodule NativeGossip.Cluster.Migration.RolloutTest do
   @moduledoc "The steps of `docs/upgrading.md`, on three hosts without DNS. There is never a second singleton."
   use NativeGossip.Test.LanCase
 
@@ -18,21 +18,23 @@ defmodule NativeGossip.Network.MovingTest do
     %{hosts: Enum.map(1..3, &Lan.host(network, &1))}
   end
 
-  test "from a topology to the child", %{hosts: hosts} do
+  test "a rollout from a topology to the child keeps the cluster whole", %{hosts: hosts} do
     hosts
     |> start_all([{Cluster.Supervisor, [[lan: @old]]}])
     |> restart_all(hosts, [{Cluster.Supervisor, [[old: @old]]}, @child])
     |> restart_all(hosts, [@child])
   end
 
-  test "from DNS to the child", %{hosts: hosts} do
+  test "a rollout from DNS to the child keeps the cluster whole", %{hosts: hosts} do
     hosts
     |> start_all([@by_dns])
     |> restart_all(hosts, [@by_dns, @child])
     |> restart_all(hosts, [@child])
   end
 
-  test "from names by address to default names", %{hosts: [one, two, three] = hosts} do
+  test "a rollout from names by address to default names keeps the cluster whole", %{
+    hosts: [one, two, three] = hosts
+  } do
     [last | others] = start_all(hosts, [@child])
     Enum.each(others, &Beam.stop/1)
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.MixedClusterTest do
+defmodule NativeGossip.Cluster.Migration.StockNodesTest do
   @moduledoc """
   The real stock strategy reads our packets, and we read its.
   """
@@ -10,7 +10,7 @@ defmodule NativeGossip.Network.MixedClusterTest do
   @moduletag :real_libcluster
 
   for {form, config} <- [plain: [], sealed: [secret: "a secret"]] do
-    test "stock nodes and ours are one full mesh and read each other, #{form}",
+    test "stock nodes and ours form a mesh and read each other's heartbeats, #{form}",
          %{network: network} do
       beams = Lan.beams(network, 1..4, connect_all: false)
       {stock, ours} = Enum.split(beams, 2)

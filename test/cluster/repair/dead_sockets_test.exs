@@ -1,5 +1,8 @@
 for carrier <- [:tcp, :tls] do
-  defmodule Module.concat(NativeGossip.Network.DeadSocketsTest, String.upcase("#{carrier}")) do
+  defmodule Module.concat(
+              NativeGossip.Cluster.Repair.DeadSocketsTest,
+              String.upcase("#{carrier}")
+            ) do
     @moduledoc "Nothing waits for a socket that holds data for a host that is gone. Erlang's ticks never time out here."
     use NativeGossip.Test.LanCase
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.DownAfterTest do
+defmodule NativeGossip.Cluster.Repair.DownAfterTest do
   @moduledoc "The option `down_after`, with ticks that never time out."
   use NativeGossip.Test.LanCase
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.NewAddressTest do
+defmodule NativeGossip.Cluster.Repair.NewAddressTest do
   @moduledoc "A host gets a new address. Erlang's ticks would take a minute to notice, which no test here waits for."
   use NativeGossip.Test.LanCase
 

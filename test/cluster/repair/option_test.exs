@@ -1,4 +1,4 @@
-defmodule NativeGossip.Repair.OptionTest.Case do
+defmodule NativeGossip.Cluster.Repair.OptionTest.Case do
   @moduledoc "Each value of `repair` has its own pair of nodes on the same two hosts, so one fault hits them all."
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
@@ -32,10 +32,10 @@ defmodule NativeGossip.Repair.OptionTest.Case do
   end
 end
 
-defmodule NativeGossip.Repair.OptionTest.Global do
+defmodule NativeGossip.Cluster.Repair.OptionTest.Global do
   use NativeGossip.Test.LanCase
 
-  import NativeGossip.Repair.OptionTest.Case
+  import NativeGossip.Cluster.Repair.OptionTest.Case
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
   alias NativeGossip.Test.Global
@@ -89,10 +89,10 @@ defmodule NativeGossip.Repair.OptionTest.Global do
   end
 end
 
-defmodule NativeGossip.Repair.OptionTest.Sockets do
+defmodule NativeGossip.Cluster.Repair.OptionTest.Sockets do
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.retry_cap()
 
-  import NativeGossip.Repair.OptionTest.Case
+  import NativeGossip.Cluster.Repair.OptionTest.Case
 
   alias NativeGossip.Dev.{Beam, Network}
 
@@ -113,10 +113,10 @@ defmodule NativeGossip.Repair.OptionTest.Sockets do
   end
 end
 
-defmodule NativeGossip.Repair.OptionTest.Address do
+defmodule NativeGossip.Cluster.Repair.OptionTest.Address do
   use NativeGossip.Test.LanCase
 
-  import NativeGossip.Repair.OptionTest.Case
+  import NativeGossip.Cluster.Repair.OptionTest.Case
 
   alias NativeGossip.Dev.Lan
   alias NativeGossip.Dev.Network.Interface

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.RetryCapTest do
+defmodule NativeGossip.Cluster.Repair.RetryCapTest do
   @moduledoc "During an outage, TCP tries again every second. Erlang's ticks never time out here."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.retry_cap()
 

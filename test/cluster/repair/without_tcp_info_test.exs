@@ -1,4 +1,4 @@
-defmodule NativeGossip.Repair.OddSystemTest do
+defmodule NativeGossip.Cluster.Repair.WithoutTcpInfoTest do
   @moduledoc "A preloaded library shortens TCP_INFO as qemu does, and takes SO_DOMAIN away, which macOS lacks."
   use NativeGossip.Test.LanCase
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.CandidatesTest do
+defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
   @moduledoc "Where a peer is dialled if its name and its heartbeats disagree. Only host 1 can dial."
   use NativeGossip.Test.LanCase
 

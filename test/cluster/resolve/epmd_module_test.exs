@@ -1,4 +1,4 @@
-defmodule NativeGossip.EpmdTest do
+defmodule NativeGossip.Cluster.Resolve.EpmdModuleTest do
   @moduledoc "The module is part of every connection that the node makes, and harms none."
   use NativeGossip.Test.LanCase
 

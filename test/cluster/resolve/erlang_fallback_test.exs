@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.AsErlangTest do
+defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
   @moduledoc "With `resolve`, the first dial succeeds wherever Erlang's own would."
   use NativeGossip.Test.LanCase
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.OneSeedTest do
+defmodule NativeGossip.Cluster.Resolve.OneSeedTest do
   @moduledoc "Only unicast passes, and all nodes have the same seed. There is no DNS, and epmd's port is closed."
   use NativeGossip.Test.LanCase
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.ResolveTest do
+defmodule NativeGossip.Cluster.Resolve.WithoutDnsTest do
   @moduledoc "Nodes whose host names no DNS knows."
   use NativeGossip.Test.LanCase
 
@@ -29,7 +29,7 @@ defmodule NativeGossip.Network.ResolveTest do
     finding.fix
   end
 
-  test "they connect, follow a new address, and change no other lookup", %{network: network} do
+  test "nodes connect, follow a new address, and change no other lookup", %{network: network} do
     [_, _, third] = hosts = Enum.map(1..3, &Lan.host(network, &1))
     [one | _] = beams = Enum.map(hosts, &start/1)
     Mesh.await(beams)
@@ -41,13 +41,13 @@ defmodule NativeGossip.Network.ResolveTest do
     Await.until("it moved", fn -> address(one, ~c"room3") end, &(&1 == {:ok, {10, 77, 0, 33}}))
   end
 
-  test "they connect over IPv6 and without epmd", %{network: network} do
+  test "nodes connect over IPv6 with a fixed port", %{network: network} do
     config = [multicast_addr: "ff02::4747"] ++ @config
     hosts = Enum.map(1..2, &Lan.host(network, &1, family: :inet6))
     Mesh.await(Enum.map(hosts, &start(&1, ~w(-erl_epmd_port 6789) ++ @flag, config)))
   end
 
-  test "they connect although the resolver never answers", %{network: network} do
+  test "nodes connect although the resolver never answers", %{network: network} do
     hang = """
     _starts_the_resolver = :inet.getaddr(~c"room9", :inet)
     :sys.suspend(:inet_gethost_native)

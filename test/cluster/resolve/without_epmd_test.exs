@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.WithoutEpmdTest do
+defmodule NativeGossip.Cluster.Resolve.WithoutEpmdTest do
   @moduledoc "Nodes with default names on hosts that have no DNS, and whose firewalls drop epmd's port."
   use NativeGossip.Test.LanCase
 
@@ -12,20 +12,20 @@ defmodule NativeGossip.Network.WithoutEpmdTest do
     host
   end
 
-  test "they connect", %{network: network} do
+  test "nodes connect, and the doctor finds nothing", %{network: network} do
     beams = for n <- 1..3, do: network |> host(n) |> Lan.room() |> Lan.child()
     Mesh.await_answers(beams)
     assert Lan.doctor(hd(beams)).findings == []
   end
 
   @tag :tmp_dir
-  test "they connect with TLS", %{network: network, tmp_dir: folder} do
+  test "nodes connect with TLS", %{network: network, tmp_dir: folder} do
     tls = Tls.arguments(folder)
     beams = for n <- 1..2, do: network |> host(n) |> Lan.room(args: tls) |> Lan.child()
     Mesh.await_answers(beams)
   end
 
-  test "they connect over IPv6", %{network: network} do
+  test "nodes connect over IPv6", %{network: network} do
     rooms = for n <- 1..2, do: network |> host(n, family: :inet6) |> Lan.room()
     Mesh.await_answers(Enum.map(rooms, &Lan.child(&1, multicast_addr: "ff02::4747")))
   end

@@ -1,15 +1,15 @@
-defmodule NativeGossip.Network.TrustRoadTest do
+defmodule NativeGossip.Cluster.Secrets.RotationTest do
   @moduledoc """
   Real nodes, restarted one by one with another config, are one mesh after each
   restart, and nobody but the one that restarts is disconnected.
 
-  With the real libcluster the cluster has stock nodes at first, else nodes without a secret; a witness reads each
+  With the real libcluster the cluster has stock nodes at first, else nodes without a secret; a sniffer reads each
   packet as a stock node would.
   """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Encounters, Lan, Mesh}
-  alias NativeGossip.Test.Witness
+  alias NativeGossip.Test.Sniffer
 
   @secret "a secret for the whole road"
   @old "the old secret of three nodes"
@@ -17,11 +17,11 @@ defmodule NativeGossip.Network.TrustRoadTest do
 
   @counted [:sent, :received, :accepted, :accepted_unsigned, :copied, :announced, :echoed]
 
-  test "plain, signed, required, sealed: each node walks the road, and nobody is lost", %{
+  test "adding a secret in three rounds only disconnects the node that restarts", %{
     network: network
   } do
     hosts = Enum.map(1..3, &Lan.host(network, &1))
-    witness = witness(network, [@secret])
+    sniffer = sniffer(network, [@secret])
     plain = {Lan.stock_or_ours(), []}
     ours = NativeGossip.Strategy
 
@@ -29,7 +29,7 @@ defmodule NativeGossip.Network.TrustRoadTest do
     beams = hosts |> Enum.zip([plain, plain, {ours, []}]) |> Enum.map(&start/1) |> Map.new()
 
     Mesh.await(Map.values(beams))
-    _ = seen(witness)
+    _ = seen(sniffer)
 
     signed = [secret: @secret, seal: false]
     required = [authentication: :required] ++ signed
@@ -38,22 +38,24 @@ defmodule NativeGossip.Network.TrustRoadTest do
     beams = walk(hosts, beams, {ours, signed})
     await_readiness(beams, %{unsigned: 0, signed: [2]})
     # No packet that a stock node does not read, while there was one.
-    assert Enum.all?(seen(witness), fn {{stock_reads?, _, _}, _} -> stock_reads? end)
+    assert Enum.all?(seen(sniffer), fn {{stock_reads?, _, _}, _} -> stock_reads? end)
 
     beams = walk(hosts, beams, {ours, required})
 
-    assert Enum.all?(seen(witness), fn {{stock_reads?, form, by}, _} ->
+    assert Enum.all?(seen(sniffer), fn {{stock_reads?, form, by}, _} ->
              {stock_reads?, form, by} == {true, :plain, 0}
            end)
 
     beams = walk(hosts, beams, {ours, sealed})
     await_readiness(beams, %{unsigned: 0, signed: [2]})
-    _ = seen(witness)
-    Await.until("they send", fn -> seen(witness) end, &(map_size(&1) > 0))
-    assert Enum.all?(seen(witness), fn {seen, _} -> seen == {false, :sealed, 0} end)
+    _ = seen(sniffer)
+    Await.until("they send", fn -> seen(sniffer) end, &(map_size(&1) > 0))
+    assert Enum.all?(seen(sniffer), fn {seen, _} -> seen == {false, :sealed, 0} end)
   end
 
-  test "three nodes change their key in three rounds, and nobody is lost", %{network: network} do
+  test "changing the secret in three rounds only disconnects the node that restarts", %{
+    network: network
+  } do
     hosts = Enum.map(1..3, &Lan.host(network, &1))
     config = &{NativeGossip.Strategy, [secret: &1, authentication: :required]}
     beams = hosts |> Enum.map(&start({&1, config.([@old])})) |> Map.new()
@@ -123,13 +125,13 @@ defmodule NativeGossip.Network.TrustRoadTest do
   end
 
   # A host of its own, on which no other node runs.
-  defp witness(network, secrets) do
+  defp sniffer(network, secrets) do
     host = Lan.host(network, 9)
     beam = Lan.beam(host)
     {:ok, address} = host.address |> to_charlist() |> :inet.parse_address()
-    :ok = Beam.call(beam, Witness, :start, [[port: 45_892, interface: address, secrets: secrets]])
+    :ok = Beam.call(beam, Sniffer, :start, [[port: 45_892, interface: address, secrets: secrets]])
     beam
   end
 
-  defp seen(witness), do: Beam.call(witness, Witness, :take, [])
+  defp seen(sniffer), do: Beam.call(sniffer, Sniffer, :take, [])
 end

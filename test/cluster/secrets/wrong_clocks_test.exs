@@ -1,4 +1,4 @@
-defmodule NativeGossip.Network.ClocksTest do
+defmodule NativeGossip.Cluster.Secrets.WrongClocksTest do
   @moduledoc """
   Nodes with wrong clocks that require signatures take each other, and say so
   once. The clock of one BEAM is set by faketime; monotonic clocks are left alone, as a step of the wall clock does.
@@ -17,7 +17,7 @@ defmodule NativeGossip.Network.ClocksTest do
         {"in 1970", "@1970-01-01 00:10:00"},
         {"31 years ahead", "+978307200"}
       ] do
-    test "a node whose clock is #{what} is accepted, and both say so once",
+    test "a node whose clock is #{what} is accepted, and both nodes log that once",
          %{network: network, tmp_dir: folder} do
       clock = Clock.new(folder, unquote(off))
       right = Lan.beam(Lan.host(network, 1))
@@ -39,7 +39,7 @@ defmodule NativeGossip.Network.ClocksTest do
     end
   end
 
-  test "a clock that jumps by 31 years while its node runs loses nobody, and both ways are told once",
+  test "a clock that jumps 31 years and back ends no connection, and each jump is logged once",
        %{network: network, tmp_dir: folder} do
     clock = Clock.new(folder, "+0")
     hosts = Enum.map(1..3, &Lan.host(network, &1))
@@ -71,7 +71,7 @@ defmodule NativeGossip.Network.ClocksTest do
     assert Enum.all?(beams, &(lost(&1) == []))
   end
 
-  test "a receiver two hours off that is set right takes its peers before and after", %{
+  test "a node accepts its peers before and after its clock is corrected by two hours", %{
     network: network,
     tmp_dir: folder
   } do

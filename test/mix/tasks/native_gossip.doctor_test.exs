@@ -1,5 +1,5 @@
 defmodule Mix.Tasks.NativeGossip.DoctorTest do
-  use NativeGossip.Test.Judge
+  use NativeGossip.Test.StrategyCase
 
   import ExUnit.CaptureIO
 

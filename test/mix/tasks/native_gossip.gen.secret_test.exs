@@ -1,4 +1,4 @@
-defmodule NativeGossip.GenSecretTest do
+defmodule Mix.Tasks.NativeGossip.Gen.SecretTest do
   # What goes to stderr is captured for all processes.
   use ExUnit.Case
 
@@ -34,7 +34,7 @@ defmodule NativeGossip.GenSecretTest do
     assert {<<_::binary-size(44), "\n">>, _usage} = run()
   end
 
-  test "it is one that a strategy takes without a warning" do
+  test "a strategy accepts the secret without a warning" do
     {stdout, _usage} = run()
     config = [secret: String.trim(stdout)]
     assert Options.Rules.warnings(Options.validate!(config, :lan), config) == []

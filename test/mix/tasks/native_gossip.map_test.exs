@@ -73,7 +73,8 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
       match?(%{"one@127.0.0.1" => %{state: "connected"}}, two.hears)
   end
 
-  test "the map shows what is so, from within and from outside", %{tmp_dir: folder} = context do
+  test "the function and the Mix task both map the running cluster",
+       %{tmp_dir: folder} = context do
     %{one: one} = context
     map = Await.until("both are heard", fn -> map(one) end, &heard?/1)
     assert %ClusterMap{topology: "lan", node: "one@127.0.0.1"} = map
@@ -121,7 +122,7 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
     assert printed =~ ~s(:"two@127.0.0.1" didn't answer within 1.0 s)
   end
 
-  test "what cannot be asked is refused with what was given and what to do", context do
+  test "a node that can't be asked is refused with the cause", context do
     %{one: one, two: two} = context
 
     for {arguments, part} <- [

@@ -1,5 +1,5 @@
-defmodule NativeGossip.Diagnosis.ProbingTest do
-  use NativeGossip.Test.Judge
+defmodule NativeGossip.Diagnosis.ProberTest do
+  use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.Dev.Await
   alias NativeGossip.Test.{ReferencePeer, Topology}

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Faults.DescriptorsTest do
+defmodule NativeGossip.Native.DescriptorsTest do
   @moduledoc """
   What is said where the system gives a BEAM no more file descriptors, of which a loop needs two to begin with.
   """

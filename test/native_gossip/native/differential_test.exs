@@ -1,4 +1,4 @@
-defmodule NativeGossip.DifferentialTest do
+defmodule NativeGossip.Native.DifferentialTest do
   # `mix test --seed` repeats a run. DIFFERENTIAL_CASES says how many heartbeats are tried, and
   # DIFFERENTIAL_NAMES how many names.
   use ExUnit.Case, async: true
@@ -17,7 +17,7 @@ defmodule NativeGossip.DifferentialTest do
     :ok
   end
 
-  test "whatever is accepted, binary_to_term/1 reads as a heartbeat of the same node", context do
+  test "binary_to_term/1 reads the same node from each accepted heartbeat", context do
     cases = Amount.from_env("DIFFERENTIAL_CASES", 20_000)
 
     accepted =
@@ -37,7 +37,7 @@ defmodule NativeGossip.DifferentialTest do
     assert accepted in div(cases, 20)..div(cases * 9, 10), "the generator knows one answer only"
   end
 
-  test "every right heartbeat is accepted, whatever release of OTP sends it", context do
+  test "valid heartbeats of all OTP releases are accepted", context do
     for secret <- [nil, @secret] do
       right =
         for tag <- Differential.tags(), trailer <- Differential.trailers(), _ <- 1..100 do
@@ -73,7 +73,7 @@ defmodule NativeGossip.DifferentialTest do
     assert_all_accepted(heartbeats, nil, context)
   end
 
-  test "under a name that is accepted a node can start, and under a refused one none", context do
+  test "a name is accepted exactly if a node can start with it", context do
     count = Amount.from_env("DIFFERENTIAL_NAMES", 100)
     names = Enum.uniq(for _ <- 1..(count * 20), do: Differential.any_name())
     packets = Enum.map(names, &Differential.heartbeat(&1, 119))

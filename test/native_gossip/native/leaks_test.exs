@@ -1,4 +1,4 @@
-defmodule NativeGossip.Faults.OpensTest do
+defmodule NativeGossip.Native.LeaksTest do
   @moduledoc """
   Strategies are started and stopped, and nothing of them stays.
 
@@ -53,7 +53,7 @@ defmodule NativeGossip.Faults.OpensTest do
     assert Holdings.of(beam, port) == before
   end
 
-  test "a loop that was never served is closed with its owner, whoever has a reference", %{
+  test "a loop that was never served is closed with its owner, despite other references", %{
     beam: beam,
     port: port
   } do

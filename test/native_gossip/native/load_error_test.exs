@@ -1,4 +1,4 @@
-defmodule NativeGossip.Faults.LibraryTest do
+defmodule NativeGossip.Native.LoadErrorTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.Dev.{Beam, FreePort, Inside}

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Faults.PanicTest do
+defmodule NativeGossip.Native.PanicTest do
   @moduledoc """
   Panics inside the NIFs.
 
@@ -28,7 +28,7 @@ defmodule NativeGossip.Faults.PanicTest do
   end
 
   for {place, process} <- [{"serve", "loop process"}, {"report", "strategy"}] do
-    test "a panic in #{place} ends the #{process} alone, and nothing of it stays",
+    test "a panic in #{place} only ends the #{process}, and leaks nothing",
          %{tmp_dir: folder} = context do
       times = Amount.from_env("PANICS", 20)
       beam = start(context, application_with_faults(context.library, folder))

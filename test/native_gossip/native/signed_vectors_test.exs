@@ -1,4 +1,4 @@
-defmodule NativeGossip.SignedVectorsTest do
+defmodule NativeGossip.Native.SignedVectorsTest do
   @moduledoc """
   Two implementations of the trailer that know nothing of each other: `NativeGossip.Test.SignedHeartbeat` and
   the core, by its example `decode`.
@@ -11,16 +11,16 @@ defmodule NativeGossip.SignedVectorsTest do
 
   @moduletag :tmp_dir
 
-  @vectors Path.expand("../../native/core/tests/vectors", __DIR__)
+  @vectors "native/core/tests/vectors"
   @ours Path.join(@vectors, "signed_elixir.json")
   @given Path.join(@vectors, "signed.json")
 
-  test "the file of our own vectors is what Elixir makes" do
+  test "the file of vectors is up to date" do
     if System.get_env("WRITE_VECTORS"), do: File.write!(@ours, SignedVectors.json())
     assert File.read!(@ours) == SignedVectors.json()
   end
 
-  test "the core gives each packet that Elixir signed the verdict that it must have", context do
+  test "the core gives the expected verdict on each packet that Elixir signed", context do
     for scenario <- SignedVectors.all() do
       lines = for {at, packet, _} <- scenario.steps, do: [~s(#{at} ), Base.encode16(packet), ?\n]
       expected = for {_, _, expect} <- scenario.steps, do: expect
@@ -28,7 +28,7 @@ defmodule NativeGossip.SignedVectorsTest do
     end
   end
 
-  test "Elixir verifies what others have signed, and says by which secret" do
+  test "Elixir verifies the given vectors, and finds their secret" do
     secrets = ["correct horse battery staple", "the secret before"]
 
     read =

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Faults.StopTest do
+defmodule NativeGossip.Native.VmStopTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.Dev.{Beam, FreePort, OsProcess}

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Options.AsTypedTest do
+defmodule NativeGossip.Options.TextValuesTest do
   @moduledoc "Configs as people really have them."
   use ExUnit.Case, async: true
 

@@ -3,7 +3,7 @@ defmodule NativeGossip.Output.JsonTest do
 
   alias NativeGossip.Output.Json
 
-  test "what JSON has is written as JSON has it" do
+  test "maps, lists and scalars are encoded" do
     for {term, json} <- [
           {nil, "null"},
           {true, "true"},
@@ -28,7 +28,7 @@ defmodule NativeGossip.Output.JsonTest do
     assert Json.encode(%{~S(") => 1}) == ~S({"\"":1})
   end
 
-  test "bytes that are no text are shown, and break nothing" do
+  test "invalid UTF-8 is escaped" do
     assert Json.encode(<<255, 0>>) == ~S("<<255, 0>>")
   end
 

@@ -12,7 +12,7 @@ defmodule NativeGossip.Probe.TlsTest do
 
   @moduletag :tmp_dir
 
-  test "TLS at one end only is told at both, and another cookie in spite of TLS", %{
+  test "TLS at only one end is reported at both, and a wrong cookie is found with TLS", %{
     tmp_dir: folder
   } do
     epmd = Epmd.start_link().port

@@ -1,4 +1,4 @@
-defmodule NativeGossip.GlobalGuardTest.Case do
+defmodule NativeGossip.Repair.GlobalGuardTest.Case do
   @moduledoc "The guard takes seconds to act, so its tests are in several modules, which run concurrently."
   use ExUnit.CaseTemplate
 
@@ -7,7 +7,7 @@ defmodule NativeGossip.GlobalGuardTest.Case do
 
   using do
     quote do
-      import NativeGossip.GlobalGuardTest.Case
+      import NativeGossip.Repair.GlobalGuardTest.Case
       import NativeGossip.Test.Global
 
       alias NativeGossip.Dev.{Await, Beam, Lan, OsProcess}
@@ -52,8 +52,8 @@ defmodule NativeGossip.GlobalGuardTest.Case do
   end
 end
 
-defmodule NativeGossip.GlobalGuardTest.Repairs do
-  use NativeGossip.GlobalGuardTest.Case, async: true
+defmodule NativeGossip.Repair.GlobalGuardTest.Repairs do
+  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
   alias NativeGossip.Test.CrossedDials
 
@@ -106,8 +106,8 @@ defmodule NativeGossip.GlobalGuardTest.Repairs do
   end
 end
 
-defmodule NativeGossip.GlobalGuardTest.Names do
-  use NativeGossip.GlobalGuardTest.Case, async: true
+defmodule NativeGossip.Repair.GlobalGuardTest.Names do
+  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
   for guarded <- [[:owner, :other], [:owner], [:other]] do
     test "a node that is done but lacks a name gets it, with a guard on #{inspect(guarded)}", %{
@@ -145,8 +145,8 @@ defmodule NativeGossip.GlobalGuardTest.Names do
   end
 end
 
-defmodule NativeGossip.GlobalGuardTest.Busy do
-  use NativeGossip.GlobalGuardTest.Case, async: true
+defmodule NativeGossip.Repair.GlobalGuardTest.Busy do
+  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
   for churn? <- [false, true] do
     test "one lost name among many is found, #{if churn?, do: "with", else: "without"} churn", %{
@@ -200,8 +200,8 @@ defmodule NativeGossip.GlobalGuardTest.Busy do
   end
 end
 
-defmodule NativeGossip.GlobalGuardTest.Stuck do
-  use NativeGossip.GlobalGuardTest.Case, async: true
+defmodule NativeGossip.Repair.GlobalGuardTest.Stuck do
+  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
   test "a repair that can't get the lock is a finding, until its remedy has", %{epmd: epmd} do
     [a, b] = beams = for name <- ~w(a b), do: start(epmd, name)
@@ -226,8 +226,8 @@ defmodule NativeGossip.GlobalGuardTest.Stuck do
   end
 end
 
-defmodule NativeGossip.GlobalGuardTest.Frozen do
-  use NativeGossip.GlobalGuardTest.Case, async: true
+defmodule NativeGossip.Repair.GlobalGuardTest.Frozen do
+  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
   @no_ticks ~w(-kernel net_ticktime 3600)
 
@@ -271,8 +271,8 @@ defmodule NativeGossip.GlobalGuardTest.Frozen do
   end
 end
 
-defmodule NativeGossip.GlobalGuardTest.LeavesAlone do
-  use NativeGossip.GlobalGuardTest.Case, async: true
+defmodule NativeGossip.Repair.GlobalGuardTest.LeavesAlone do
+  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
   setup %{epmd: epmd} do
     [a, b, _c] = beams = for name <- ~w(a b c), do: guard(start(epmd, name))
@@ -293,24 +293,24 @@ defmodule NativeGossip.GlobalGuardTest.LeavesAlone do
     assert repairs(beams) == 0
   end
 
-  test "a lock that is held for long", %{beams: [a | _] = beams} do
+  test "a lock that is held for long causes no repair", %{beams: [a | _] = beams} do
     lock(a)
     join_slowly(beams, fn -> release(a) end)
   end
 
-  test "a name conflict that takes long", %{beams: [a, _b, c] = beams} do
+  test "a slow name conflict causes no repair", %{beams: [a, _b, c] = beams} do
     for beam <- [a, c], do: :yes = register(beam, :singleton, &slow_resolve/3)
     join_slowly(beams, fn -> Enum.each([a, c], &release/1) end)
   end
 
-  test "a global that stands still", %{beams: [_a, b, _c] = beams} do
+  test "a suspended global causes no repair", %{beams: [_a, b, _c] = beams} do
     :ok = Beam.call(b, :sys, :suspend, [:global_name_server])
     join_slowly(beams, fn -> Beam.call(b, :sys, :resume, [:global_name_server]) end)
   end
 end
 
-defmodule NativeGossip.GlobalGuardTest.Rests do
-  use NativeGossip.GlobalGuardTest.Case, async: true
+defmodule NativeGossip.Repair.GlobalGuardTest.Rests do
+  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
   test "two nodes with a guard send each other nothing once they are done", %{epmd: epmd} do
     no_ticks = ~w(-kernel net_ticktime 3600)

@@ -1,11 +1,11 @@
-defmodule NativeGossip.Signed.HeardTest do
+defmodule NativeGossip.Strategy.AcceptedHeartbeatsTest do
   @moduledoc "Who is heard: labels, patterns, names that sign, and nodes that leave."
-  use NativeGossip.Test.Judge
+  use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.Dev.Await
   alias NativeGossip.Test.{ReferencePeer, SignedHeartbeat}
 
-  test "another label, or none, is of another cluster, with one secret and without",
+  test "a heartbeat with another label is refused, with a secret and without",
        %{port: port} = context do
     for {secret, flags} <- [{secret(), 1}, {nil, 0}],
         {ours, theirs} <- [{"blue", "green"}, {nil, "green"}] do
@@ -23,7 +23,7 @@ defmodule NativeGossip.Signed.HeardTest do
     end
   end
 
-  test "whom no pattern allows is refused before its name is an atom",
+  test "a name that no pattern allows is refused before it becomes an atom",
        %{port: port} = context do
     for {secret, sign} <- [
           {nil, &ReferencePeer.seal("heartbeat::" <> SignedHeartbeat.etf(&1), nil)},
@@ -49,7 +49,7 @@ defmodule NativeGossip.Signed.HeardTest do
     end
   end
 
-  test "a name that signs is not believed without a signature, and another is",
+  test "unsigned heartbeats are only refused for a name that has signed",
        %{port: port} = context do
     strategy = start(port, seal: false)
     assert judged(context, strategy, [signed([], seal: false)]) == %{accepted: 1}
@@ -62,7 +62,7 @@ defmodule NativeGossip.Signed.HeardTest do
            }
   end
 
-  test "readiness tells who signs, with which secret, and who does not",
+  test "readiness counts the peers by their secret",
        %{port: port} = context do
     old = "the old secret of these tests"
     strategy = start(port, secret: [secret(), old], seal: false)
@@ -91,7 +91,7 @@ defmodule NativeGossip.Signed.HeardTest do
     ready.(%{signed: [6, 0], unsigned: 0})
   end
 
-  test "a node that leaves is not dialled again until it speaks without the flag, while a stock node is",
+  test "after a goodbye, a node isn't dialled until it sends an ordinary heartbeat",
        %{port: port} = context do
     strategy = start(port, seal: false)
     stock = &ReferencePeer.encode(&1)

@@ -1,4 +1,4 @@
-defmodule NativeGossip.MishapsTest do
+defmodule NativeGossip.Strategy.CrashTest do
   @moduledoc """
   What goes wrong around a strategy in a running system, and may not end it or give the secret away.
   """
@@ -140,7 +140,7 @@ defmodule NativeGossip.MishapsTest do
     for pid <- [strategy, seeds(strategy), loop], do: refute(shown(Process.info(pid)) =~ @secret)
   end
 
-  test "what the NIF raises of the options shows none of them" do
+  test "an error of the NIF doesn't show the options" do
     options = Options.validate!(config(), :lan)
     cluster = %{state() | config: []}
 

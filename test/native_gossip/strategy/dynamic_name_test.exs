@@ -1,10 +1,10 @@
-defmodule NativeGossip.DynamicNameTest do
+defmodule NativeGossip.Strategy.DynamicNameTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
   alias NativeGossip.Test.{ReferencePeer, Topology}
 
-  test "a node that gets its name from the first one it connects to connects to what it hears" do
+  test "a node with a dynamic name dials the nodes that it hears" do
     beam = Beam.start_link(args: ~w(-name undefined@127.0.0.1))
     assert Beam.call(beam, Node, :self, []) == :nonode@nohost
     port = FreePort.udp()

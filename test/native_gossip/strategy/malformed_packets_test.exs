@@ -1,13 +1,13 @@
-defmodule NativeGossip.Faults.PacketsTest do
+defmodule NativeGossip.Strategy.MalformedPacketsTest do
   @moduledoc """
   What kills the strategy of libcluster 3.5.0, sent to ours: the same process is there afterwards,
   and every packet was counted under its cause.
   """
-  use NativeGossip.Test.Judge
+  use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.Test.ReferencePeer
 
-  @vectors Path.expand("../../native/core/tests/vectors/packets.json", __DIR__)
+  @vectors "native/core/tests/vectors/packets.json"
 
   test "each packet that crashes libcluster 3.5.0 is refused under its cause", context do
     vectors = crashing_vectors()

@@ -1,12 +1,12 @@
-defmodule NativeGossip.Signed.RequiredTest do
+defmodule NativeGossip.Strategy.RequiredSignaturesTest do
   @moduledoc "Where signatures are required, all else is refused, each under its name, and makes no atom."
-  use NativeGossip.Test.Judge
+  use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.Dev.Await
   alias NativeGossip.Events
   alias NativeGossip.Test.{Amount, Bits, ReferencePeer, SignedHeartbeat}
 
-  test "a signed heartbeat is taken, sealed or plain, and nothing else",
+  test "only signed heartbeats are accepted, sealed or plain",
        %{port: port} = context do
     for seal <- [true, false] do
       strategy = start(port, authentication: :required, seal: seal)
@@ -45,7 +45,7 @@ defmodule NativeGossip.Signed.RequiredTest do
     end
   end
 
-  test "every flipped bit and every truncation of a sealed one is refused",
+  test "a sealed heartbeat is refused with any flipped bit or truncation",
        %{port: port} = context do
     strategy = start(port, authentication: :required)
     # Long enough for blocks of which nothing but the MAC depends.
@@ -66,7 +66,7 @@ defmodule NativeGossip.Signed.RequiredTest do
     assert_alone_taken(context, strategy, packet)
   end
 
-  test "every flipped bit and every truncation of a plain one is refused",
+  test "a plain heartbeat is refused with any flipped bit or truncation",
        %{port: port} = context do
     strategy = start(port, authentication: :required, seal: false)
     packet = signed([], seal: false)
@@ -91,7 +91,7 @@ defmodule NativeGossip.Signed.RequiredTest do
     assert_alone_taken(context, strategy, packet)
   end
 
-  test "what was changed, or signed with another key, is refused under its name",
+  test "an altered heartbeat, or one with another key, is counted under its cause",
        %{port: port} = context do
     foreign = "a secret of strangers"
 
@@ -139,7 +139,8 @@ defmodule NativeGossip.Signed.RequiredTest do
   end
 
   @tag timeout: :infinity
-  test "of forged ones, each under another name, none is taken", %{port: port} = context do
+  test "forged heartbeats with new names are refused, and create no atom",
+       %{port: port} = context do
     count = Amount.from_env("FORGED_PACKETS", 2_000)
     strategy = start(port, authentication: :required)
     # What is loaded, or logged for the first time, may need an atom.
@@ -168,7 +169,7 @@ defmodule NativeGossip.Signed.RequiredTest do
     assert_alone_taken(context, strategy, signed())
   end
 
-  test "a recorded one is refused by who knows it and by who has started again",
+  test "a recorded heartbeat is refused, also after a restart of the receiver",
        %{port: port} = context do
     strategy = start(port, authentication: :required)
     [first, second] = for seq <- 1..2, do: signed(seq: seq)
@@ -187,7 +188,7 @@ defmodule NativeGossip.Signed.RequiredTest do
     assert %{unsigned: 0, signed: [0]} = NativeGossip.readiness(strategy)
   end
 
-  test "a clock that is off is refused until it echoes us, then told of once",
+  test "a node with a wrong clock is refused until it echoes us, and then logged once",
        %{port: port} = context do
     {strategy, us} = start_and_read(port, authentication: :required)
     late = &signed([stamp: now() - 780_000] ++ &1)
@@ -204,7 +205,7 @@ defmodule NativeGossip.Signed.RequiredTest do
     refute_received {:line, :warning, ^line}
   end
 
-  test "a clock that jumps while its node is known is taken when it echoes us, and told of once each way",
+  test "a known node whose clock jumps is accepted once it echoes us, and each jump is logged once",
        %{port: port} = context do
     {strategy, us} = start_and_read(port, authentication: :required)
     # 11323 days and an hour, of which the time that passes here takes nothing away.

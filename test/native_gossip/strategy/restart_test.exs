@@ -1,4 +1,4 @@
-defmodule NativeGossip.Faults.KillsTest do
+defmodule NativeGossip.Strategy.RestartTest do
   @moduledoc """
   The processes of a topology are ended at random moments, under traffic.
 
@@ -19,7 +19,7 @@ defmodule NativeGossip.Faults.KillsTest do
     %{port: FreePort.udp(), seed: Amount.seed()}
   end
 
-  test "whatever is ended, it hears again and holds what it held before",
+  test "a topology recovers from each kill, and leaks nothing",
        %{port: port, seed: seed, tmp_dir: folder} do
     times = Amount.from_env("KILLS", 200)
     beam = Beam.start_link()

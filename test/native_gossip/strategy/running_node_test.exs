@@ -1,4 +1,4 @@
-defmodule NativeGossip.RunningNodeTest do
+defmodule NativeGossip.Strategy.RunningNodeTest do
   @moduledoc "What happens to a node while a strategy runs in it: its code is replaced, and its name comes and goes."
   use ExUnit.Case, async: true
 
@@ -27,7 +27,7 @@ defmodule NativeGossip.RunningNodeTest do
     %{beam: beam, port: config[:port], strategy: Beam.call(beam, Inside, :strategy, [:lan])}
   end
 
-  test "each module is loaded twice, and the old one purged, under a strategy that runs",
+  test "a strategy survives reloading and purging each module",
        %{beam: beam, strategy: strategy, port: port} do
     parts = parts(beam, strategy)
     [prober, _sockets, _mnesia_watch, _watchdog, seeds, _loop, _reporter] = parts
@@ -67,7 +67,7 @@ defmodule NativeGossip.RunningNodeTest do
     assert for({:error, line} <- Beam.logs(beam), do: line) == []
   end
 
-  test "after Node.stop it says at once and once that it is no longer alive, and that it is again",
+  test "the log shows once that the node lost its name, and that it has one again",
        %{beam: beam} do
     # Only a loop that has seen the name can miss it.
     Await.until("its start is logged", fn -> lines(beam, :info) end, &(&1 != []))

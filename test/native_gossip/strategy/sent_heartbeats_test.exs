@@ -1,6 +1,6 @@
-defmodule NativeGossip.Signed.SentTest do
+defmodule NativeGossip.Strategy.SentHeartbeatsTest do
   @moduledoc "What we send with a secret is read and verified by another implementation."
-  use NativeGossip.Test.Judge
+  use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.Dev.Await
   alias NativeGossip.Test.{ReferencePeer, SignedHeartbeat}
@@ -12,7 +12,7 @@ defmodule NativeGossip.Signed.SentTest do
         {"plain and signed, with a label", [seal: false, cluster: "größe"], :plain, true},
         {"with a label alone", [secret: nil, cluster: "blue"], :plain, false}
       ] do
-    test "is verified by another implementation, and counts from 1: #{what}", %{port: port} do
+    test "a second implementation verifies heartbeats, which count from 1: #{what}", %{port: port} do
       options = unquote(options)
       {:ok, _} = ReferencePeer.start_link(port: port, raw: true)
       began = now()
@@ -36,21 +36,21 @@ defmodule NativeGossip.Signed.SentTest do
     end
   end
 
-  test "is signed with the first of several secrets", %{port: port} do
+  test "a heartbeat is signed with the first of several secrets", %{port: port} do
     {:ok, _} = ReferencePeer.start_link(port: port, raw: true)
     start(port, secret: ["the new secret", secret()])
     assert_receive {:packet, packet}
     assert {:ok, _, 1, :sealed} = SignedHeartbeat.read(packet, [secret(), "the new secret"], nil)
   end
 
-  test "has no trailer where there is neither a secret nor a label", %{port: port} do
+  test "a heartbeat has no trailer without a secret or a label", %{port: port} do
     {:ok, _} = ReferencePeer.start_link(port: port, raw: true)
     start(port, secret: nil)
     assert_receive {:packet, packet}
     assert packet == "heartbeat::" <> SignedHeartbeat.etf("ours@127.0.0.1")
   end
 
-  test "is of another incarnation after each start", %{port: port} do
+  test "each start has a new incarnation", %{port: port} do
     {:ok, _} = ReferencePeer.start_link(port: port, raw: true)
 
     # A packet of the one before may be under way when that has stopped.
@@ -63,7 +63,7 @@ defmodule NativeGossip.Signed.SentTest do
     end)
   end
 
-  test "echoes whoever's clock is off, and nobody else", %{port: port} = context do
+  test "only a node with a wrong clock is echoed", %{port: port} = context do
     {:ok, _} = ReferencePeer.start_link(port: port, raw: true)
     strategy = start(port, authentication: :required)
     fresh = signed(incarnation: 77)
@@ -96,7 +96,7 @@ defmodule NativeGossip.Signed.SentTest do
     heartbeat
   end
 
-  test "of a node that leaves says so four times, then nothing more is sent", %{port: port} do
+  test "a drained node sends four goodbyes, and then nothing", %{port: port} do
     {:ok, _} = ReferencePeer.start_link(port: port, raw: true)
     strategy = start(port)
     assert NativeGossip.drain(strategy) == :ok

@@ -1,12 +1,12 @@
-defmodule NativeGossip.StartTest do
+defmodule NativeGossip.Strategy.StartTest do
   @moduledoc "What a strategy warns of when it starts, and how it says that it leaves."
-  use NativeGossip.Test.Judge
+  use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.Dev.{Await, FreePort}
   alias NativeGossip.Events
   alias NativeGossip.Test.{ReferencePeer, Topology}
 
-  test "a cookie made by Erlang is warned of once at the start, unless strangers are not heard",
+  test "a generated cookie gets one warning, unless signatures are required",
        %{port: port} do
     cookie = :erlang.get_cookie()
     on_exit(fn -> :erlang.set_cookie(cookie) end)
@@ -29,7 +29,7 @@ defmodule NativeGossip.StartTest do
     end
   end
 
-  test "the weak secret of an option is warned of at the start, without the secret", %{port: port} do
+  test "a short secret gets a warning that doesn't show it", %{port: port} do
     start(port, secret: ["letmein", "hunter2"], authentication: :required)
     line = Events.sentence(:option_warning, %{warning: :secret_short})
     assert_receive {:line, :warning, ^line}
@@ -37,7 +37,7 @@ defmodule NativeGossip.StartTest do
     refute_received {:line, :warning, _}
   end
 
-  test "a node that is drained sends its burst and no more, and connects to nobody", %{port: port} do
+  test "a drained node falls silent, and dials no peer", %{port: port} do
     {:ok, peer} = ReferencePeer.start_link(port: port)
     witness = witness()
 

@@ -39,7 +39,7 @@ defmodule NativeGossip.Topology.ConnectorTest do
   end
 
   @tag :capture_log
-  test "what connect answers becomes the outcome", %{connector: connector} do
+  test "the result of connect becomes the outcome", %{connector: connector} do
     for {answer, outcome} <- [{true, :connected}, {false, :unreachable}, {:ignored, :unreachable}],
         reduce: connector do
       connector ->
@@ -85,7 +85,7 @@ defmodule NativeGossip.Topology.ConnectorTest do
   end
 
   # What became of a peer is logged when its state changes, which the Rust half knows.
-  test "an attempt writes no line of its own, whatever becomes of it", %{connector: connector} do
+  test "an attempt logs nothing, whatever its outcome", %{connector: connector} do
     log =
       capture_log(fn ->
         for answer <- [true, false, :ignored], reduce: connector do
@@ -122,7 +122,7 @@ defmodule NativeGossip.Topology.ConnectorTest do
     []
   end
 
-  test "what connect and list_nodes of the topology log themselves is logged" do
+  test "a custom connect or list_nodes can still log" do
     for answer <- [true, false, :raise, :nonsense] do
       connect = {__MODULE__, :connect_aloud, [answer]}
       list_nodes = {__MODULE__, :list_aloud, []}

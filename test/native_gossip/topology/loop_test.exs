@@ -1,6 +1,6 @@
-defmodule NativeGossip.Status.AskTest do
+defmodule NativeGossip.Topology.LoopTest do
   @moduledoc "Questions to topologies that run, stop meanwhile, or don't answer."
-  use NativeGossip.Test.Judge
+  use NativeGossip.Test.StrategyCase
 
   @moduletag :slow
 
@@ -13,7 +13,7 @@ defmodule NativeGossip.Status.AskTest do
     do: send(test, {:asked, NativeGossip.peers(topology)})
 
   describe "a question" do
-    test "to all topologies is answered in the order of their names", %{port: port} do
+    test "to all topologies is answered, sorted by name", %{port: port} do
       assert NativeGossip.status() == []
       other = NativeGossip.Dev.FreePort.udp()
       topologies = [wan: Topology.spec(other), lan: Topology.spec(port)]

@@ -14,24 +14,24 @@ defmodule NativeGossip.Topology.NodeWatchTest do
     said
   end
 
-  test "of a node that is alive from the start nothing is said" do
+  test "a node that has a name from the start causes no event" do
     assert said(for second <- 0..100, do: {second, true}) == []
   end
 
-  test "of a node that is named by the application that starts nothing is said" do
+  test "a node that its application names at the start causes no event" do
     assert said([{0, false}, {4, false}, {5, true}, {6, true}]) == []
   end
 
-  test "a node that stays without a name is told of once, after five seconds" do
+  test "a node that stays without a name is reported once, after five seconds" do
     assert said(for second <- 0..100, do: {second, false}) == [{5, :node_unnamed}]
   end
 
-  test "a name that is gone is told of at once and once, and each time" do
+  test "each loss of the name is reported once, without delay" do
     looks = [{0, true}, {1, false}, {2, false}, {50, false}, {51, true}, {52, false}]
     assert said(looks) == [{1, :node_stopped}, {51, :node_named}, {52, :node_stopped}]
   end
 
-  test "a name that comes late is told of where its absence was" do
+  test "a late name is only reported after the warning" do
     looks = [{0, false}, {6, false}, {7, true}, {8, true}]
     assert said(looks) == [{6, :node_unnamed}, {7, :node_named}]
   end

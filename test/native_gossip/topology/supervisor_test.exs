@@ -1,6 +1,6 @@
 defmodule NativeGossip.Topology.SupervisorTest do
   @moduledoc "Nothing stops the heartbeats."
-  use NativeGossip.Test.Judge
+  use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.Dev.Await
   alias NativeGossip.Topology.{Directory, Entry}

@@ -1,4 +1,4 @@
-defmodule NativeGossip.ManyTopologiesTest do
+defmodule NativeGossip.Topology.TurnsTest do
   @moduledoc "More topologies than a BEAM has dirty IO schedulers, or two that do the same."
   use ExUnit.Case, async: true
 
@@ -91,7 +91,7 @@ defmodule NativeGossip.ManyTopologiesTest do
     Enum.count(processes, &(&1[:status] == :running))
   end
 
-  test "two topologies with the same group, port and secret are one too many, and no other node" do
+  test "two topologies with the same group, port and secret get one warning, and aren't twins" do
     topology = Topology.spec(FreePort.udp(), secret: "the secret of both topologies")
     beam = start(:"n@127.0.0.1", one: topology, two: topology)
     heard = fn -> Beam.call(beam, Inside, :counters, [:one]).echoed end

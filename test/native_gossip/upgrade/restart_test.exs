@@ -1,4 +1,4 @@
-defmodule NativeGossip.RestartedTopologiesTest do
+defmodule NativeGossip.Upgrade.RestartTest do
   @moduledoc "How an upgrade stops and starts the topologies of a VM, tried in this one."
   use ExUnit.Case, async: false
 
@@ -9,7 +9,7 @@ defmodule NativeGossip.RestartedTopologiesTest do
 
   @secret "of the upgrade's test, and of nothing else"
 
-  test "when all are stopped no socket is left" do
+  test "stopping the topologies closes all loops" do
     config = [port: FreePort.udp(), multicast_if: "127.0.0.1", secret: @secret]
     topologies = [stopped: [strategy: NativeGossip.Strategy, config: config]]
     start_supervised!({Cluster.Supervisor, [topologies]})
@@ -37,7 +37,7 @@ defmodule NativeGossip.RestartedTopologiesTest do
       else: NativeGossip.Strategy.start_link([state])
   end
 
-  test "what does not start again is told with the reason, and with what to do before the next upgrade" do
+  test "a topology that doesn't restart is named with the reason and the remedy" do
     config = [port: FreePort.udp(), multicast_if: "127.0.0.1", secret: @secret]
     state = %Cluster.Strategy.State{topology: :refused_later, config: config}
     start = {__MODULE__, :start_refused_later, [:counters.new(1, []), state]}

@@ -10,7 +10,7 @@ defmodule Neighbour.MixProject do
         neighbour: [rel_templates_path: System.get_env("REL", "rel")],
         bare: [include_erts: false]
       ],
-      deps: [native_gossip: [path: "../.."]]
+      deps: [native_gossip: [path: "../../.."]]
     ]
   end
 

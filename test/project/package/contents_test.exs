@@ -1,4 +1,4 @@
-defmodule NativeGossip.PackageTest do
+defmodule NativeGossip.Project.Package.ContentsTest do
   use ExUnit.Case, async: true
 
   @moduletag :slow

@@ -1,4 +1,4 @@
-defmodule NativeGossip.DependencyTest do
+defmodule NativeGossip.Project.Package.DependencyTest do
   @moduledoc "A project that has fetched the package. Mix compiles such a dependency only once, as one from Hex."
   use ExUnit.Case, async: true
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.ReleaseTest do
+defmodule NativeGossip.Project.Release.DiscoveryTest do
   @moduledoc """
   A project that depends on this one makes releases, and they find each other however they are run.
   """
@@ -20,7 +20,7 @@ defmodule NativeGossip.ReleaseTest do
     %{epmd: Epmd.start_link(address: "127.0.0.1"), gossip_port: FreePort.udp()}
   end
 
-  test "two of one release find each other, and stop when they are told", context do
+  test "two nodes of a release meet, and stop on command", context do
     # By it the next version can be taken in while a node runs.
     assert [_] =
              context.release |> Path.join("lib/native_gossip-*/ebin/*.appup") |> Path.wildcard()
@@ -38,7 +38,7 @@ defmodule NativeGossip.ReleaseTest do
     end
   end
 
-  test "one that was made without Erlang and lies elsewhere than where it was made", context do
+  test "a release without ERTS works after it is moved", context do
     made = Release.make(context.folder, "bare")
     refute File.exists?(Path.join(made, "erts-#{:erlang.system_info(:version)}"))
     bare = Path.join(context.folder, "a folder of another name")
@@ -50,12 +50,12 @@ defmodule NativeGossip.ReleaseTest do
     ])
   end
 
-  test "short names", context do
+  test "nodes with short names meet", context do
     names = ["one@localhost", "two@localhost"]
     await_met(for name <- names, do: start(context, context.release, name, distribution: "sname"))
   end
 
-  test "a node that gets its name after its start", context do
+  test "a node that gets its name after the start is found", context do
     named = start(context, context.release, "one@127.0.0.1")
     later = "later@127.0.0.1"
     environment = [{"NAME_LATER", later}]
@@ -64,7 +64,7 @@ defmodule NativeGossip.ReleaseTest do
   end
 
   @tag skip: Requirement.netns()
-  test "a release into which nothing can be written", context do
+  test "a read-only release works", context do
     temporary = Path.join(context.folder, "temporary")
     options = [start: &Release.start_read_only/2, environment: [{"RELEASE_TMP", temporary}]]
 

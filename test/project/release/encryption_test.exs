@@ -1,4 +1,4 @@
-defmodule NativeGossip.EncryptionTest do
+defmodule NativeGossip.Project.Release.EncryptionTest do
   @moduledoc "The recipe of `docs/encryption.md`, as it stands there, in a release on several hosts."
   use NativeGossip.Test.LanCase
 
