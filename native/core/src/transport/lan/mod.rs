@@ -12,7 +12,7 @@ mod scan;
 
 use std::{
     collections::BTreeMap,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, SocketAddr, SocketAddrV4},
     time::Duration,
 };
 
@@ -52,7 +52,8 @@ struct Outbox {
 
 pub(super) struct Lan {
     group: Group,
-    target: SocketAddr,
+    /// Where heartbeats go, if the route there matters.
+    route_to: Option<SocketAddrV4>,
     /// Whether the system delivers what is sent to the target to our socket.
     hears: bool,
     /// The address in this node's name.
@@ -73,9 +74,15 @@ impl Lan {
         } else {
             Group::Multicast(Multicast::new(config, hears))
         };
+        // With IPv6, every interface has a route to the group. The loopback needs none, and on macOS the lookup would make
+        // the system ask the user for access to the local network.
+        let route_to = match config.target() {
+            SocketAddr::V4(target) if !config.is_on_loopback() => Some(target),
+            _ => None,
+        };
         Self {
             group,
-            target: config.target(),
+            route_to,
             hears,
             name_address: None,
             scan: Scan::default(),
@@ -128,7 +135,7 @@ impl Lan {
     }
 
     fn rescan(&mut self, now: Time, network: &mut impl Network) {
-        let outcome = self.scan.refresh(network, self.target);
+        let outcome = self.scan.refresh(network, self.route_to);
         let Group::Multicast(multicast) = &mut self.group else { return };
         let chosen = match outcome {
             Ok(()) => multicast.choose(&self.scan, self.name_address),

@@ -1,6 +1,6 @@
 //! What the last look at this host's interfaces found.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
 use crate::model::{Fault, InterfaceAddress, Network, ScanStep, ScannedAddress};
 
@@ -21,18 +21,17 @@ pub(super) struct Subnet {
 }
 
 impl Scan {
-    /// Looks again. If that fails, the earlier result stays.
+    /// Looks again. If that fails, the earlier result stays. The route is only looked up if there is a `target`.
     pub(super) fn refresh(
         &mut self,
         network: &mut impl Network,
-        target: SocketAddr,
+        target: Option<SocketAddrV4>,
     ) -> Result<(), Fault> {
         let fault = |step| move |error| Fault::Scan { step, error };
         let addresses = network.interfaces().map_err(fault(ScanStep::Interfaces))?;
-        // With IPv6, every interface has a route to the group.
         let routed = match target {
-            SocketAddr::V4(target) => network.route(target).map_err(fault(ScanStep::Route))?,
-            SocketAddr::V6(_) => None,
+            Some(target) => network.route(target).map_err(fault(ScanStep::Route))?,
+            None => None,
         };
         *self = Self { addresses, routed };
         Ok(())

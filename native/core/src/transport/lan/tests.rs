@@ -51,7 +51,7 @@ impl Host {
 
     fn send(&mut self, now: Time) {
         for interface in self.lan.joined().cloned().collect::<Vec<_>>() {
-            let sent = self.network.send_to_group(&interface, b"heartbeat", self.lan.target);
+            let sent = self.network.send_to_group(&interface, b"heartbeat", (GROUP, PORT).into());
             self.lan.sent_to_group(now, &interface, sent);
         }
         self.report(now);
@@ -80,6 +80,17 @@ fn eth0() -> InterfaceAddress {
 
 fn tun0() -> InterfaceAddress {
     interface("tun0", 9, [10, 8, 0, 6])
+}
+
+#[test]
+fn a_node_on_the_loopback_looks_up_no_route() {
+    let lo0 = interface("lo0", 1, [127, 0, 0, 1]);
+    for (wanted, looks_up) in [("lo0", false), ("eth0", true)] {
+        let selector = InterfaceSelector::Name(wanted.into());
+        let mut host = Host::new(InterfaceSelection::Listed(vec![selector]));
+        host.scan(0, &[lo0.clone(), eth0()], Some(&eth0()));
+        assert_eq!(host.lan.scan().routed().is_some(), looks_up, "{wanted}");
+    }
 }
 
 #[test]
