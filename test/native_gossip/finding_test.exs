@@ -46,8 +46,10 @@ defmodule NativeGossip.FindingTest do
   end
 
   test "every warning about a state is a finding" do
-    for name <- Events.names() -- [:cluster_awaited, :global_repaired],
-        Events.level(name, %{}) == :warning do
+    warnings = Enum.filter(Events.names(), &(Events.level(&1, %{}) == :warning))
+    assert :mnesia_apart in warnings
+
+    for name <- warnings -- [:cluster_awaited, :global_repaired] do
       assert sentence(name, []) =~ ~r/^\[\w+\] /
     end
   end
@@ -65,6 +67,14 @@ defmodule NativeGossip.FindingTest do
     assert sentence(:fault_raised, fault: :socket, code: 98) =~ "the program that holds the port"
     refute sentence(:fault_raised, fault: :socket, code: 13) =~ "1023"
     assert sentence(:fault_raised, fault: :send_to, code: 1) =~ ": no. Check this host's firewall"
+  end
+
+  test "a peer on this host whose name leads nowhere gets the advice to use localhost" do
+    for code <- [:name_unresolved, :name_elsewhere] do
+      fix = &Probe.finding(result(code, heard_from: &1)).fix
+      assert fix.({127, 0, 0, 1}) =~ "--sname a@localhost"
+      refute fix.({192, 0, 2, 7}) =~ "localhost"
+    end
   end
 
   test "macOS and Windows get their own advice" do

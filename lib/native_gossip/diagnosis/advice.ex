@@ -3,6 +3,7 @@ defmodule NativeGossip.Diagnosis.Advice do
   # What to do about a finding. The advice in `Table` is general, so this replaces it where the facts or the OS say more.
 
   alias NativeGossip.Diagnosis.Table
+  alias NativeGossip.Options.Address
 
   @no_way [:host_unreachable, :epmd_refused, :epmd_filtered, :port_filtered, :name_elsewhere]
 
@@ -118,6 +119,16 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   defp by_facts(:name_unresolved, %{resolver: module}) when module != nil do
     "For the option resolve, #{inspect(module)} has to delegate address_please/3 to NativeGossip.Epmd"
+  end
+
+  defp by_facts(code, %{heard_from: source})
+       when code in [:name_unresolved, :name_elsewhere] and source != nil do
+    if Address.local?(source) do
+      "It runs on this host. If all nodes do, use localhost in their names, as in --sname a@localhost. " <>
+        "Otherwise make this host's name resolve to its address, or set resolve: true with a secret"
+    else
+      Table.fix(code)
+    end
   end
 
   defp by_facts(code, %{fixed_port?: true}) when code in [:other_node, :port_refused] do

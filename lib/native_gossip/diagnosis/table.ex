@@ -185,7 +185,8 @@ defmodule NativeGossip.Diagnosis.Table do
     {:multicast_lost, :warning, "{host} receives unicast, but not packets sent to {target}",
      "Check the firewalls and the switch (IGMP snooping needs a querier), or use seeds"},
     {:unicast_lost, :warning, "{host} receives packets sent to {target}, but not unicast",
-     "If you use seeds, let UDP to this port through the firewalls"},
+     "If that host runs macOS or BSD, stop its nodes and test again: they take the unicast from the doctor. " <>
+       "Otherwise, if you use seeds, let UDP to this port through the firewalls"},
     {:to_unanswered, :warning, "no doctor answers at {host}: {reason}",
      "Run one there with answer: true (in Mix, --answer). If it is running, check the address and the firewalls"},
     {:fell_silent, :warning, "{node} is connected, but its heartbeats have stopped",
