@@ -5,7 +5,7 @@ defmodule Mix.NativeGossip.Library do
   alias Mix.NativeGossip.Target
 
   @folder "precompiled"
-  @build ~w(build --release --locked --package native_gossip_nif --message-format json-render-diagnostics)
+  @build ~w(build --release --locked --quiet --package native_gossip_nif --message-format json-render-diagnostics)
 
   @doc "Returns the contents of the library, or raises with what to install."
   @spec fetch!(quiet: boolean) :: binary
@@ -29,11 +29,13 @@ defmodule Mix.NativeGossip.Library do
     end
   end
 
-  # In the format of sha256sum.
+  # In the format of sha256sum. Git may have changed the file's line endings.
   defp verify!(library, target) do
     checksum = Base.encode16(:crypto.hash(:sha256, library), case: :lower)
 
-    if File.read!(Path.join(@folder, "SHA256SUMS")) =~ "#{checksum}  #{target}\n" do
+    lines = @folder |> Path.join("SHA256SUMS") |> File.read!() |> String.split(["\r\n", "\n"])
+
+    if "#{checksum}  #{target}" in lines do
       library
     else
       Mix.raise("""
@@ -54,7 +56,7 @@ defmodule Mix.NativeGossip.Library do
   end
 
   defp build!(why, quiet?) do
-    arguments = @build ++ features() ++ if(quiet?, do: ["--quiet"], else: [])
+    arguments = @build ++ features()
     failed = "#{why}\nSo it is built from source, but"
 
     if Target.unknown_to_cargo?() do
@@ -66,9 +68,22 @@ defmodule Mix.NativeGossip.Library do
     cargo = System.find_executable("cargo")
     if cargo == nil, do: Mix.raise("#{failed} cargo isn't in PATH.\n#{remedy()}")
 
-    case System.cmd(cargo, arguments) do
+    if not quiet?, do: Mix.shell().info("Compiling the Rust library, which can take a minute")
+
+    case System.cmd(cargo, arguments, env: flags()) do
       {output, 0} -> File.read!(library_path(output))
       {_, _status} -> Mix.raise("#{failed} cargo failed; see above.\n#{remedy()}")
+    end
+  end
+
+  # RUSTFLAGS replaces the flag in .cargo/config.toml, without which there is no library for musl.
+  defp flags do
+    given = System.get_env("RUSTFLAGS")
+
+    if given && Target.system() =~ ~r/musl|alpine/ do
+      [{"RUSTFLAGS", given <> " -C target-feature=-crt-static"}]
+    else
+      []
     end
   end
 

@@ -16,7 +16,7 @@ defmodule Mix.Tasks.Compile.NativeGossip do
     appup = NativeGossip.Upgrade.appup(Mix.Project.config()[:version])
     _ = install(Path.join(Mix.Project.compile_path(), "native_gossip.appup"), appup)
 
-    # Only the first build shows its progress: later ones mostly have nothing to do.
+    # Only the first build is announced: later ones mostly have nothing to do.
     path = path(Target.extension())
     result = install(path, Library.fetch!(quiet: File.exists?(path)))
     Enum.each([path("so"), path("dll")] -- [path], &File.rm/1)

@@ -2,14 +2,12 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
   # It changes the environment and the working directory.
   use ExUnit.Case, async: false
 
-  @moduletag :slow
-
   alias Mix.NativeGossip.{Library, Target}
   alias Mix.Tasks.Compile.NativeGossip
 
   @moduletag :tmp_dir
 
-  @variables ~w(PATH MIX_BUILD_PATH CARGO_BUILD_TARGET NATIVE_GOSSIP_BUILD) ++
+  @variables ~w(PATH MIX_BUILD_PATH CARGO_BUILD_TARGET NATIVE_GOSSIP_BUILD RUSTFLAGS) ++
                ~w(TARGET_ARCH TARGET_CPU TARGET_OS TARGET_ABI)
 
   @installed "_build/lib/native_gossip/priv/native"
@@ -17,9 +15,10 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
   setup do
     before = Map.new(@variables, &{&1, System.get_env(&1)})
     on_exit(fn -> System.put_env(before) end)
-    Enum.each(@variables -- ["PATH"], &System.delete_env/1)
+    Enum.each(@variables -- ["PATH", "RUSTFLAGS"], &System.delete_env/1)
   end
 
+  @tag :slow
   test "a checkout is built with cargo, and again only if a source has changed" do
     assert {_, []} = NativeGossip.run([])
     assert NativeGossip.run([]) == {:noop, []}
@@ -124,6 +123,21 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
 
       compile()
       assert Enum.sort(File.ls!(@installed)) == ["built_for", "native_gossip_nif.dll"]
+    end
+
+    test "isn't damaged if git has changed its line endings" do
+      System.put_env("CARGO_BUILD_TARGET", "x86_64-unknown-linux-gnu")
+      sums = "precompiled/SHA256SUMS"
+      File.write!(sums, String.replace(File.read!(sums), "\n", "\r\n"))
+      assert Library.fetch!(quiet: true) == "x86_64-unknown-linux-gnu"
+    end
+
+    test "adds the flag that musl needs to RUSTFLAGS" do
+      artifact = ~s("name":"native_gossip_nif","filenames":["flags.so"])
+      File.write!("cargo", "#!/bin/sh\necho \"$RUSTFLAGS\" >flags.so\necho '#{artifact}'\n")
+      File.chmod!("cargo", 0o755)
+      System.put_env(%{"CARGO_BUILD_TARGET" => "i686-unknown-linux-musl", "RUSTFLAGS" => "-g"})
+      assert Library.fetch!(quiet: true) == "-g -C target-feature=-crt-static\n"
     end
 
     test "refuses a damaged library" do

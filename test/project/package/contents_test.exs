@@ -15,7 +15,7 @@ defmodule NativeGossip.Project.Package.ContentsTest do
   test "for this machine, it needs only cargo and has the files that Hex would take", %{
     tmp_dir: folder
   } do
-    for tool <- ~w(mix elixir python3 apt-get) do
+    for tool <- ~w(mix elixir python3 apt-get realpath stat) do
       File.write!(Path.join(folder, tool), "#!/bin/sh\nexit 1\n")
       File.chmod!(Path.join(folder, tool), 0o755)
     end
@@ -29,8 +29,12 @@ defmodule NativeGossip.Project.Package.ContentsTest do
     listed = Enum.flat_map(Mix.Project.config()[:package][:files], &Path.wildcard/1)
 
     assert Enum.sort(sources) == Enum.sort(Enum.flat_map(listed, &files/1))
-    assert [_sums, _library] = libraries
-    assert {_, 0} = System.cmd("sha256sum", ~w(--check SHA256SUMS), cd: "#{root}/precompiled")
+    assert [sums, library] = Enum.sort(libraries)
+
+    checksum =
+      Base.encode16(:crypto.hash(:sha256, File.read!("#{root}/#{library}")), case: :lower)
+
+    assert File.read!("#{root}/#{sums}") == "#{checksum}  #{Path.basename(library)}\n"
   end
 
   test "an unknown target is refused with the known ones", %{tmp_dir: folder} do
