@@ -12,8 +12,8 @@ defmodule NativeGossip.Dev.Epmd do
 
   @type t :: %__MODULE__{port: :inet.port_number(), shell: port}
 
-  # The shell would say "Terminated" of what it was told to terminate.
-  @watch ~S("$@" & read -r end_of_input; exec 2>/dev/null; kill $!; wait $!)
+  # epmd would complain about each probe that hangs up, and the shell would say "Terminated".
+  @watch ~S("$@" 2>/dev/null & read -r end_of_input; exec 2>/dev/null; kill $!; wait $!)
 
   @doc """
   Starts it; it ends with the calling process.

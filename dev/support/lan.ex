@@ -109,11 +109,6 @@ defmodule NativeGossip.Dev.Lan do
   @spec stock :: module
   def stock, do: Module.concat([Cluster, Strategy, Gossip])
 
-  @doc "The stock strategy where it is there; else ours, which sends the same packets without a secret."
-  @spec stock_or_ours :: module
-  def stock_or_ours,
-    do: if(Code.ensure_loaded?(stock()), do: stock(), else: NativeGossip.Strategy)
-
   @doc "Runs the doctor in the node."
   @spec doctor(Beam.t(), keyword) :: NativeGossip.Doctor.Report.t()
   def doctor(beam, options \\ []),

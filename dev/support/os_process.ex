@@ -31,8 +31,13 @@ defmodule NativeGossip.Dev.OsProcess do
   def alive?(id) do
     case File.read("/proc/#{id}/stat") do
       {:ok, stat} -> not String.contains?(stat, ") Z ")
-      {:error, _} -> false
+      {:error, _} -> not File.dir?("/proc/self") and listed_by_ps?(id)
     end
+  end
+
+  defp listed_by_ps?(id) do
+    {state, _status} = System.cmd("ps", ["-o", "stat=", "-p", "#{id}"])
+    state =~ ~r/\A\s*[^Z\s]/
   end
 
   @doc "Threads of the process."

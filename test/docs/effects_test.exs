@@ -8,7 +8,10 @@ defmodule NativeGossip.Docs.EffectsTest do
     epmd = Epmd.start_link(address: "127.0.0.1")
     [one, _other] = beams = for name <- ~w(a b), do: Global.start(epmd, name)
 
-    for [command] <- Regex.scan(~r/:logger\.remove_\w+\(.+?\)/, File.read!("docs/effects.md")) do
+    commands = Regex.scan(~r/:logger\.remove_\w+\(.+?\)/, File.read!("docs/effects.md"))
+    assert [_filter, _handler] = commands
+
+    for [command] <- commands do
       assert {:ok, []} = Beam.call(one, Code, :eval_string, [command])
     end
 

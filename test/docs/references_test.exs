@@ -22,15 +22,19 @@ defmodule NativeGossip.Docs.ReferencesTest do
     folders = "{lib,native,test,dev,bin,docs,config}"
     files = Enum.flat_map([folders, folders <> "/**"], &Path.wildcard/1)
 
-    for page <- @pages, name <- files_named(page) do
+    named = for page <- @pages, name <- files_named(page), do: {page, name}
+    assert {"README.md", "bin/test"} in named
+
+    for {page, name} <- named do
       assert Enum.any?(files, &(&1 == name or String.ends_with?(&1, "/" <> name))),
              "#{page} names #{name}"
     end
   end
 
+  @tag :slow
   test "THIRD-PARTY.md lists exactly the crates in the library" do
     tree =
-      ~w(tree --locked --package native_gossip_nif --edges normal --target all --all-features) ++
+      ~w(tree --quiet --locked --package native_gossip_nif --edges normal --target all --all-features) ++
         ~w(--prefix none --format {p})
 
     {crates, 0} = System.cmd("cargo", tree)

@@ -84,7 +84,7 @@ defmodule NativeGossip.OtpTest do
     end
   end
 
-  @tag skip: if(:os.type() != {:unix, :linux}, do: "it reads /proc")
+  @tag skip: NativeGossip.Test.Requirement.linux()
   test "a look at a closing socket leaves it non-blocking, and an abort ends it" do
     {:ok, listener} = :gen_tcp.listen(0, ip: @loopback, active: false)
     {:ok, number} = :inet.port(listener)

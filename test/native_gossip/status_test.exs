@@ -7,9 +7,11 @@ defmodule NativeGossip.StatusTest do
 
   alias NativeGossip.{Peer, Status}
   alias NativeGossip.Dev.{Await, Inside}
-  alias NativeGossip.Test.{ReferencePeer, Topology}
+  alias NativeGossip.Test.{Loopback, ReferencePeer, Topology}
 
   @friend "friend@10.0.0.7"
+
+  defp on_loopback, do: if(name = Loopback.reported(), do: " on #{name}")
 
   defp status_when(what, accept?),
     do: Await.until(what, fn -> NativeGossip.status(:lan) end, accept?)
@@ -35,7 +37,8 @@ defmodule NativeGossip.StatusTest do
       group = {{233, 252, 1, 32}, port}
       assert %{open: true, broadcast: false, hears_groups: true, fault: nil} = status.socket
       assert status.socket.target == group and status.socket.address == {{0, 0, 0, 0}, port}
-      assert [%{name: "lo", address: {127, 0, 0, 1}, joined: true} = lo] = status.memberships
+      assert [%{address: {127, 0, 0, 1}, joined: true} = lo] = status.memberships
+      assert lo.name == Loopback.name()
       assert lo.index > 0 and lo.echo_ms in 0..5_000 and lo.faults == []
       assert status.counters.sent > 0 and status.send_failures == 0
       assert Map.keys(status.counters) == Map.keys(NativeGossip.counters(:lan))
@@ -64,21 +67,23 @@ defmodule NativeGossip.StatusTest do
       status = NativeGossip.status(:lan)
       assert status.last_refused |> Map.keys() |> Enum.sort() == [:malformed, :undecryptable]
 
-      assert %{source: {{127, 0, 0, 1}, ^from}, interface: "lo"} =
-               status.last_refused.undecryptable
+      assert %{source: {{127, 0, 0, 1}, ^from}} = last = status.last_refused.undecryptable
+      assert last.interface == Loopback.reported()
 
       assert status.last_refused.malformed.ms in 0..5_000
       line = Enum.find(lines(status), &(&1 =~ "undecryptable"))
-      assert line =~ ~r/1 undecryptable, the last \d\.\d s ago from 127.0.0.1:#{from} on lo$/
+
+      assert line =~
+               ~r/1 undecryptable, the last \d\.\d s ago from 127.0.0.1:#{from}#{on_loopback()}$/
+
       assert inspect(status) == "#NativeGossip.Status<#{status}\n>"
     end
 
     test "lists missing interfaces with the reason", %{port: port} do
-      start(port, multicast_if: ["lo", "none9"])
+      start(port, multicast_if: [Loopback.name(), "none9"])
       status = NativeGossip.status(:lan)
 
-      assert [%{name: "lo", joined: true}, %{name: "none9", joined: false} = none] =
-               status.memberships
+      assert [%{joined: true}, %{name: "none9", joined: false} = none] = status.memberships
 
       assert %{index: nil, address: nil, echo_ms: nil, faults: [fault]} = none
       assert %{fault: :interface_missing, reason: :no_such_name} = fault
@@ -99,6 +104,8 @@ defmodule NativeGossip.StatusTest do
       assert Enum.any?(lines(status), &(&1 =~ "[socket] can't use the UDP socket 192.0.2.1"))
     end
 
+    @tag :linux
+    @tag skip: NativeGossip.Test.Requirement.linux()
     test "counts what the system refuses to send", %{port: port} do
       # From the loopback there is no way to another host.
       options = [if_addr: "127.0.0.1", broadcast_only: true, multicast_addr: "192.0.2.255"]
@@ -112,6 +119,8 @@ defmodule NativeGossip.StatusTest do
       assert Enum.any?(lines(status), &(&1 =~ ~r/[1-9]\d* send errors?$/))
     end
 
+    @tag :linux
+    @tag skip: NativeGossip.Test.Requirement.linux()
     test "with broadcast_only has an echo, but no memberships", %{port: port} do
       start(port, broadcast_only: true, multicast_addr: "127.255.255.255")
       status = NativeGossip.status(:lan)
@@ -137,7 +146,7 @@ defmodule NativeGossip.StatusTest do
     end
 
     test "converts to a map for JSON", %{port: port} = context do
-      strategy = start(port, multicast_if: ["lo", "none9"])
+      strategy = start(port, multicast_if: [Loopback.name(), "none9"])
       judged(context, strategy, ["noise"])
       map = Status.to_map(NativeGossip.status(:lan))
       assert json?(map)
@@ -156,7 +165,8 @@ defmodule NativeGossip.StatusTest do
       peer = peer_when("it is connected", &(&1.state == :connected))
       {:ok, from} = :inet.port(context.socket)
 
-      assert %Peer{name: @friend, address: {127, 0, 0, 1}, port: ^from, interface: "lo"} = peer
+      assert %Peer{name: @friend, address: {127, 0, 0, 1}, port: ^from} = peer
+      assert peer.interface == Loopback.reported()
       assert %{heartbeat_form: :sealed, secret: 1, received: 4, missing: 1, cause: nil} = peer
       assert_in_delta peer.loss, 20.0, 0.01
       assert peer.heard_ms in 0..5_000 and peer.clock_ms in 1_000..5_000
@@ -165,7 +175,7 @@ defmodule NativeGossip.StatusTest do
       assert inspect(%{peer | hidden: true}) =~ ~s("#{@friend}" connected, hidden, heard)
 
       assert inspect(peer) =~
-               ~r/^#NativeGossip.Peer<"#{@friend}" connected, heard \d.\d s ago from 127.0.0.1:#{from} on lo, sealed and signed, 20.0 % lost, clock \+\d.\d s>$/
+               ~r/^#NativeGossip.Peer<"#{@friend}" connected, heard \d.\d s ago from 127.0.0.1:#{from}#{on_loopback()}, sealed and signed, 20.0 % lost, clock \+\d.\d s>$/
     end
 
     test "shows whether its heartbeats are plain, sealed or signed",

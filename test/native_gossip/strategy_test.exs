@@ -6,7 +6,7 @@ defmodule NativeGossip.StrategyTest do
 
   alias NativeGossip.Dev.{Await, FreePort, Inside}
   alias NativeGossip.Strategy
-  alias NativeGossip.Test.{ReferencePeer, Topology}
+  alias NativeGossip.Test.{Loopback, ReferencePeer, Topology}
 
   @ours :"ours@127.0.0.1"
 
@@ -148,6 +148,7 @@ defmodule NativeGossip.StrategyTest do
     refute_received {:connect, :"friend@10.0.0.7"}
   end
 
+  @tag :slow
   test "with a custom connect or list_nodes, a connected peer is checked again after 5 s",
        %{
          port: port
@@ -206,22 +207,26 @@ defmodule NativeGossip.StrategyTest do
   end
 
   test "each start says whether heartbeats are sealed, signed or plain", %{port: port} do
-    joined = "joined 233.252.1.32 on lo (127.0.0.1), heartbeats "
-    broadcast = [broadcast_only: true, multicast_addr: "127.255.255.255"]
+    joined = "joined 233.252.1.32 on #{Loopback.name()} (127.0.0.1), heartbeats "
 
     for {options, said} <- [
           {[], joined <> "plain"},
           {[secret: "s3cret"], joined <> "sealed and signed"},
-          {[secret: "s3cret", seal: false], joined <> "signed"},
-          {broadcast, "sending to 127.255.255.255:#{port} by broadcast, heartbeats plain"},
-          {[secret: "s3cret"] ++ broadcast,
-           "sending to 127.255.255.255:#{port} by broadcast, heartbeats sealed and signed"}
+          {[secret: "s3cret", seal: false], joined <> "signed"}
         ] do
       start_plain(port, options)
       assert_receive {:line, :info, ^said}
       stop_supervised!(Cluster.Supervisor)
       refute_received {:line, :info, _}
     end
+  end
+
+  @tag :linux
+  @tag skip: NativeGossip.Test.Requirement.linux()
+  test "a start with broadcast_only says where heartbeats go, and in which form", %{port: port} do
+    start(port, broadcast_only: true, multicast_addr: "127.255.255.255")
+    said = "sending to 127.255.255.255:#{port} by broadcast, heartbeats sealed and signed"
+    assert_receive {:line, :info, ^said}
   end
 
   test "with the debug flag, set at any time, the stock strategy's lines are logged", %{

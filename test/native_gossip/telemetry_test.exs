@@ -3,7 +3,7 @@ defmodule NativeGossip.TelemetryTest do
   use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.{Events, Telemetry}
-  alias NativeGossip.Test.ReferencePeer
+  alias NativeGossip.Test.{Loopback, ReferencePeer}
   alias NativeGossip.Topology.Event
 
   @log "native_gossip.log"
@@ -39,7 +39,8 @@ defmodule NativeGossip.TelemetryTest do
     assert %{group: {233, 252, 1, 32}, heartbeat_form: :plain} =
              joined = await_event(:group_joined)
 
-    assert %{interface: %{name: "lo", index: _, address: {127, 0, 0, 1}}} = joined
+    assert %{name: name, index: _, address: {127, 0, 0, 1}} = joined.interface
+    assert name == Loopback.name()
 
     ReferencePeer.send_packet(peer, "heartbeat::garbage")
     assert %{cause: :malformed, packets: 1} = refused = await_event(:packets_refused)
@@ -53,12 +54,15 @@ defmodule NativeGossip.TelemetryTest do
     stop()
   end
 
-  test "an interface that is not there is seen, and a broadcast", %{port: port} do
+  test "a missing interface emits an event", %{port: port} do
     options = [multicast_if: "no_such_if0", secret: nil]
     start_supervised!({Cluster.Supervisor, topologies(port, options, [])})
     assert %{fault: :interface_missing, reason: :no_such_name} = await_event(:fault_raised)
-    stop()
+  end
 
+  @tag :linux
+  @tag skip: NativeGossip.Test.Requirement.linux()
+  test "a start with broadcast_only emits an event", %{port: port} do
     start(port, broadcast_only: true, multicast_addr: "127.255.255.255", secret: nil)
     assert %{target: {{127, 255, 255, 255}, ^port}} = await_event(:broadcast_chosen)
   end

@@ -21,6 +21,7 @@ defmodule NativeGossip.UpgradeTest do
     %{epmd: Epmd.start_link(address: "127.0.0.1"), ports: {FreePort.udp(), FreePort.udp()}}
   end
 
+  @tag skip: NativeGossip.Test.Requirement.linux()
   test "an upgrade and a downgrade keep the connections, and new nodes are found afterwards",
        context do
     [upgraded, peer] = for n <- 1..2, do: start(n, context)

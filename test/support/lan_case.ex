@@ -13,7 +13,7 @@ defmodule NativeGossip.Test.LanCase do
     quote do
       use ExUnit.Case, async: true
 
-      @moduletag :netns
+      @moduletag :linux
       @moduletag skip: NativeGossip.Test.Requirement.netns() || unquote(options[:skip])
 
       setup do

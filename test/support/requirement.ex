@@ -5,9 +5,15 @@ defmodule NativeGossip.Test.Requirement do
       @moduletag skip: Requirement.netns()
   """
 
+  @doc "Linux, with all of `/proc`, and a loopback that has a broadcast address."
+  @spec linux :: String.t() | nil
+  def linux, do: unless(File.dir?("/proc/sys/net"), do: "these tests need Linux")
+
   @doc "Network namespaces, by actually making one: root in a container may still not be allowed to."
   @spec netns :: String.t() | nil
-  def netns, do: unmet("network namespaces need root", ~w(nsenter ip bridge), ["true"])
+  def netns do
+    unmet("network namespaces need Linux and root", ~w(nsenter ip bridge ss tc nft), ["true"])
+  end
 
   @doc "A packet filter, tried in a namespace of its own."
   @spec refusing_filter :: String.t() | nil
@@ -38,37 +44,42 @@ defmodule NativeGossip.Test.Requirement do
       do: "wrong clocks need Debian's faketime: bin/setup installs it"
   end
 
+  # Many test files ask, so each need is only tried once.
   defp unmet(need, programs, command) do
+    with :untried <- :persistent_term.get({__MODULE__, need}, :untried) do
+      tap(
+        try_in_namespace(need, programs, command),
+        &:persistent_term.put({__MODULE__, need}, &1)
+      )
+    end
+  end
+
+  defp try_in_namespace(need, programs, command) do
     with [] <- Enum.filter(["unshare" | programs], &(System.find_executable(&1) == nil)),
          {_, 0} <- System.cmd("unshare", ["--net" | command], stderr_to_stdout: true) do
       nil
     else
-      [_ | _] = missing -> "#{need}, but #{Enum.join(missing, ", ")} is missing in PATH"
-      {answer, _status} -> "#{need}: #{String.trim(answer)}"
+      [_ | _] = missing -> "#{need}. Not in PATH: #{Enum.join(missing, ", ")}"
+      {answer, _status} -> "#{need} (#{String.trim(answer)})"
     end
   end
 
-  @doc "Sockets that hear only what they joined themselves."
+  @doc "The socket code for Linux, which learns of routes, interfaces and unreachable hosts from the kernel."
+  @spec linux_sockets :: String.t() | nil
+  def linux_sockets do
+    portable? = System.get_env("NATIVE_GOSSIP_FEATURES", "") =~ "portable"
+    if portable? or :os.type() != {:unix, :linux}, do: "these tests need the sockets for Linux"
+  end
+
+  @doc "Sockets that only hear the groups that they have joined themselves."
   @spec groups_apart :: String.t() | nil
-  def groups_apart do
-    hear = "hear, on Linux, what other sockets of the host have joined, too"
-    unmet_by_portable(hear) || unmet_by_emulator(hear)
-  end
+  def groups_apart, do: linux_sockets() || unmet_by_emulator()
 
-  @doc "Sockets that are told which hosts cannot be reached."
-  @spec losses_told :: String.t() | nil
-  def losses_told, do: unmet_by_portable("are not told which seeds cannot be reached")
-
-  defp unmet_by_portable(what) do
-    if System.get_env("NATIVE_GOSSIP_FEATURES", "") =~ "portable",
-      do: "the portable sockets #{what}"
-  end
-
-  defp unmet_by_emulator(what) do
+  defp unmet_by_emulator do
     {:ok, socket} = :socket.open(:inet, :dgram, :udp)
     set = :socket.setopt(socket, {:ip, :multicast_all}, false)
     :ok = :socket.close(socket)
-    if set == {:error, :enoprotoopt}, do: "the sockets of an emulated processor #{what}"
+    if set == {:error, :enoprotoopt}, do: "the sockets of an emulator hear all groups of the host"
   end
 
   @doc "The real libcluster, for its stock strategy; the stand-in has none."

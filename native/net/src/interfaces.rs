@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn this_host_has_a_loopback() {
-        let loopback = list().expect("a list").into_iter().find(|f| f.interface.name == "lo");
-        assert!(cfg!(not(target_os = "linux")) || loopback.is_some_and(|f| f.is_up));
+        let found = list().expect("a list");
+        assert!(found.iter().any(|found| found.interface.address.is_loopback() && found.is_up));
     }
 }

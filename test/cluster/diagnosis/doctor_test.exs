@@ -6,6 +6,7 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
   alias NativeGossip.Doctor.Report
   alias NativeGossip.Dev.Lan
   alias NativeGossip.Dev.Network.{Filter, Interface}
+  alias NativeGossip.Test.Requirement
 
   @udp 45_892
   @secret "the secret of this test"
@@ -39,14 +40,18 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
         "two interfaces": [hosts: [lans: [0, 1]], config: [multicast_if: :all, secret: @secret]],
         IPv6: [hosts: [family: :inet6], config: [multicast_addr: "ff02::4747"]],
         broadcast: [config: [multicast_addr: "10.77.0.255", broadcast_only: true]],
-        "stock nodes": [strategy: Lan.stock_or_ours(), config: [secret: @secret]]
+        "stock nodes": [
+          strategy: Lan.stock(),
+          config: [secret: @secret],
+          skip: Requirement.netns() || Requirement.real_libcluster()
+        ]
       ] do
     @tag tags
     test "a healthy cluster with #{what} has no findings, and isn't disturbed", context do
       strategies = Beam.call_all(context.beams, Inside, :strategy, [:lan])
       answer(context.there, context.config)
       report = await_codes(context, [], to: context.there.address)
-      assert Enum.all?(report.facts.interfaces, &(&1.echo == :heard))
+      assert Enum.uniq(Enum.map(report.facts.interfaces, & &1.echo)) == [:heard]
       assert Report.text(report) =~ ~r/: unicast, multicast\n.*Nothing wrong found.*cookies/s
       refute Report.json(report) <> inspect(report, structs: false, limit: :infinity) =~ @secret
       assert Beam.call_all(context.beams, Inside, :strategy, [:lan]) == strategies

@@ -78,7 +78,7 @@ defmodule NativeGossip.Cluster.Diagnosis.SameFindingEverywhereTest do
   end
 
   @tag :tmp_dir
-  @tag skip: Requirement.refusing_filter() || Requirement.faketime()
+  @tag skip: Requirement.netns() || Requirement.refusing_filter() || Requirement.faketime()
   test "a wrong clock is found by a doctor outside the cluster too", context do
     other = Lan.beam(context.there, env: Clock.env(Clock.new(context.tmp_dir, "-780")))
     Enum.each([context.one, other], &Lan.join(&1, secret: @secret))

@@ -9,7 +9,7 @@ defmodule NativeGossip.Cluster.Discovery.DeadSeedsTest do
   alias NativeGossip.Dev.Network.Filter
   alias NativeGossip.Test.Requirement
 
-  @tag skip: Requirement.netns() || Requirement.losses_told()
+  @tag skip: Requirement.netns() || Requirement.linux_sockets()
   test "251 dead seeds take one log line, and the live one still gets most heartbeats",
        %{network: network} do
     [_, seed_host, _] = hosts = Enum.map(1..3, &Lan.host(network, &1))

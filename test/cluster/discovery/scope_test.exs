@@ -3,6 +3,7 @@ defmodule NativeGossip.Cluster.Discovery.ScopeTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
+  alias NativeGossip.Test.Requirement
 
   setup %{network: network} do
     [here, there] = Enum.map(1..2, &Lan.host(network, &1))
@@ -12,7 +13,7 @@ defmodule NativeGossip.Cluster.Discovery.ScopeTest do
   defp await_count(beam, counter, count),
     do: Await.until("#{count} #{counter}", fn -> Lan.counters(beam) end, &(&1[counter] >= count))
 
-  @tag skip: System.get_env("NATIVE_GOSSIP_FEATURES") == "portable" && "needs rtnetlink"
+  @tag skip: Requirement.netns() || Requirement.linux_sockets()
   test "a route to the loopback keeps it on the host", %{here: here, one: one} do
     Namespace.ip(here.enter, ["route add 233.0.0.0/8 dev lo"])
     Lan.join(one, [])

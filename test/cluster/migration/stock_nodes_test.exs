@@ -7,17 +7,19 @@ defmodule NativeGossip.Cluster.Migration.StockNodesTest do
 
   alias NativeGossip.Dev.{Await, Lan, Mesh}
 
-  @moduletag :real_libcluster
-
-  for {form, config} <- [plain: [], sealed: [secret: "a secret"]] do
+  for {form, {their_config, our_config}} <- [
+        plain: {[], []},
+        signed: {[], [secret: "a secret", seal: false]},
+        sealed: {[secret: "a secret"], [secret: "a secret"]}
+      ] do
     test "stock nodes and ours form a mesh and read each other's heartbeats, #{form}",
          %{network: network} do
       beams = Lan.beams(network, 1..4, connect_all: false)
       {stock, ours} = Enum.split(beams, 2)
 
       Enum.each(beams, &Lan.debug/1)
-      Enum.each(stock, &Lan.join(&1, unquote(config), Lan.stock()))
-      Enum.each(ours, &Lan.join(&1, unquote(config)))
+      Enum.each(stock, &Lan.join(&1, unquote(their_config), Lan.stock()))
+      Enum.each(ours, &Lan.join(&1, unquote(our_config)))
 
       Mesh.await(beams)
 

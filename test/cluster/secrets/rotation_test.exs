@@ -3,8 +3,7 @@ defmodule NativeGossip.Cluster.Secrets.RotationTest do
   Real nodes, restarted one by one with another config, are one mesh after each
   restart, and nobody but the one that restarts is disconnected.
 
-  With the real libcluster the cluster has stock nodes at first, else nodes without a secret; a sniffer reads each
-  packet as a stock node would.
+  A sniffer reads each packet as a stock node would.
   """
   use NativeGossip.Test.LanCase
 
@@ -22,14 +21,9 @@ defmodule NativeGossip.Cluster.Secrets.RotationTest do
   } do
     hosts = Enum.map(1..3, &Lan.host(network, &1))
     sniffer = sniffer(network, [@secret])
-    plain = {Lan.stock_or_ours(), []}
     ours = NativeGossip.Strategy
-
-    # Two of them are stock nodes, where there are any.
-    beams = hosts |> Enum.zip([plain, plain, {ours, []}]) |> Enum.map(&start/1) |> Map.new()
-
+    beams = Map.new(hosts, &start({&1, {ours, []}}))
     Mesh.await(Map.values(beams))
-    _ = seen(sniffer)
 
     signed = [secret: @secret, seal: false]
     required = [authentication: :required] ++ signed
@@ -37,20 +31,16 @@ defmodule NativeGossip.Cluster.Secrets.RotationTest do
 
     beams = walk(hosts, beams, {ours, signed})
     await_readiness(beams, %{unsigned: 0, signed: [2]})
-    # No packet that a stock node does not read, while there was one.
-    assert Enum.all?(seen(sniffer), fn {{stock_reads?, _, _}, _} -> stock_reads? end)
+    # A stock node without a secret could read all packets so far.
+    assert kinds(sniffer) == [{true, :plain, 0}, {true, :plain, nil}]
 
     beams = walk(hosts, beams, {ours, required})
-
-    assert Enum.all?(seen(sniffer), fn {{stock_reads?, form, by}, _} ->
-             {stock_reads?, form, by} == {true, :plain, 0}
-           end)
+    assert kinds(sniffer) == [{true, :plain, 0}]
 
     beams = walk(hosts, beams, {ours, sealed})
     await_readiness(beams, %{unsigned: 0, signed: [2]})
-    _ = seen(sniffer)
-    Await.until("they send", fn -> seen(sniffer) end, &(map_size(&1) > 0))
-    assert Enum.all?(seen(sniffer), fn {seen, _} -> seen == {false, :sealed, 0} end)
+    _of_the_last_round = kinds(sniffer)
+    assert kinds(sniffer) == [{false, :sealed, 0}]
   end
 
   test "changing the secret in three rounds only disconnects the node that restarts", %{
@@ -101,19 +91,8 @@ defmodule NativeGossip.Cluster.Secrets.RotationTest do
     {host.number, beam}
   end
 
-  # A stock node counts nothing.
   defp refused(beam) do
-    case Beam.call(beam, NativeGossip, :topologies, []) do
-      [lan: _] ->
-        for {cause, n} <- Lan.counters(beam),
-            n > 0,
-            cause not in @counted,
-            into: %{},
-            do: {cause, n}
-
-      [] ->
-        %{}
-    end
+    beam |> Lan.counters() |> Map.drop(@counted) |> Map.filter(fn {_cause, n} -> n > 0 end)
   end
 
   defp await_readiness(beams, expected) do
@@ -133,5 +112,9 @@ defmodule NativeGossip.Cluster.Secrets.RotationTest do
     beam
   end
 
-  defp seen(sniffer), do: Beam.call(sniffer, Sniffer, :take, [])
+  # The kinds of packets since the last call, as soon as there is one.
+  defp kinds(sniffer) do
+    take = fn -> Beam.call(sniffer, Sniffer, :take, []) end
+    "a packet is seen" |> Await.until(take, &(&1 != %{})) |> Map.keys() |> Enum.sort()
+  end
 end

@@ -68,7 +68,7 @@ defmodule NativeGossip.Cluster.Secrets.WrongClocksTest do
     Await.until("its way back is told", fn -> stepped(jumping) end, &(length(&1) == 2))
     hear_on(beams)
     assert Mesh.full?(Mesh.seen([late | beams]))
-    assert Enum.all?(beams, &(lost(&1) == []))
+    assert Enum.flat_map(beams, &Lan.losses/1) == []
   end
 
   test "a node accepts its peers before and after its clock is corrected by two hours", %{
@@ -88,7 +88,7 @@ defmodule NativeGossip.Cluster.Secrets.WrongClocksTest do
     Await.until("it tells of its step", fn -> stepped(off) end, &match?([_], &1))
     hear_on(beams)
     assert Mesh.full?(Mesh.seen(beams))
-    assert Enum.all?(beams, &(lost(&1) == []))
+    assert Enum.flat_map(beams, &Lan.losses/1) == []
     # A step of its own is nothing that others did.
     for beam <- beams -- [off], do: assert([_] = about(off, beam))
     late = Lan.beam(Lan.host(network, 4))
@@ -101,6 +101,7 @@ defmodule NativeGossip.Cluster.Secrets.WrongClocksTest do
   defp start(hosts, clock) do
     {right, [off]} = Enum.split(hosts, -1)
     beams = Enum.map(right, &Lan.beam/1) ++ [Lan.beam(off, env: Clock.env(clock))]
+    Enum.each(beams, &Lan.count_losses/1)
     Enum.each(beams, &join/1)
     beams
   end
@@ -135,7 +136,4 @@ defmodule NativeGossip.Cluster.Secrets.WrongClocksTest do
 
   defp stepped(beam),
     do: for(line <- Lan.lines(beam, :info), line =~ "this host's clock jumped", do: line)
-
-  defp lost(beam),
-    do: for(line <- Lan.lines(beam, :warning), line =~ "unable to connect", do: line)
 end

@@ -22,7 +22,7 @@ defmodule Mix.Tasks.NativeGossip.DoctorTest do
 
   test "it examines the configured topology, and flags override its options", %{port: port} do
     assert run("") =~ ~r/lan: 233.252.1.32:#{port}, .*note: \[secret_short\].*- \[alone\] /s
-    assert run("--multicast-if none0") =~ ~r/\[interface_missing\].*only has lo \(127.0.0.1\)/
+    assert run("--multicast-if none0") =~ ~r/\[interface_missing\].*only has .*lo0? \(127.0.0.1\)/
     {:ok, _exclusive} = :gen_udp.open(port)
     assert run("--json") =~ ~r/\A{.*"code":"socket".*"ok":false}\n\z/
   end

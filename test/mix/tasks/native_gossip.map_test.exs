@@ -9,7 +9,7 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
 
   alias NativeGossip.ClusterMap
   alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, Mesh}
-  alias NativeGossip.Test.Build
+  alias NativeGossip.Test.{Build, Loopback}
 
   @moduletag :tmp_dir
 
@@ -88,14 +88,18 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
     for {name, other} <- [{"one", "two"}, {"two", "one"}] do
       node = node_of(map, name <> "@127.0.0.1")
       other = other <> "@127.0.0.1"
-      assert %{interface: "lo", state: "connected", heard_ms: ms} = node.hears[other]
+      assert %{state: "connected", heard_ms: ms} = link = node.hears[other]
+      assert link.interface == Loopback.reported()
       assert ms < 15_000
       assert Enum.sort(node.connected) == Enum.sort([other, "plain@127.0.0.1"])
     end
 
     assert [%{kind: :stock_or_none}] = map.findings
     text = ClusterMap.text(map)
-    assert text =~ ~r/^one@127.0.0.1 +all +all but plain@127.0.0.1 +lo +\d+ %$/m
+
+    assert text =~
+             ~r/^one@127.0.0.1 +all +all but plain@127.0.0.1 +#{Loopback.reported()} +\d+ %$/m
+
     assert text =~ "Nothing wrong found."
 
     # Whoever asked from outside is no part of it.

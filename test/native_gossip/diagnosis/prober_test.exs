@@ -7,7 +7,10 @@ defmodule NativeGossip.Diagnosis.ProberTest do
   @misspelt [connect: {:net_kernel, :connect, []}]
 
   test "nothing is probed with `probe: false`", %{port: port} do
-    assert Topology.part(start(port, probe: false), NativeGossip.Diagnosis.Prober) == nil
+    prober = &Topology.part(start(port, probe: &1), NativeGossip.Diagnosis.Prober)
+    assert is_pid(prober.(true))
+    stop()
+    assert prober.(false) == nil
   end
 
   test "a connect that crashes is the cause", context do

@@ -5,6 +5,7 @@ defmodule NativeGossip.Native.DescriptorsTest do
   use ExUnit.Case, async: true
 
   @moduletag :slow
+  @moduletag skip: NativeGossip.Test.Requirement.linux()
 
   alias NativeGossip.{Doctor, Strategy}
   alias NativeGossip.Dev.{Beam, FreePort, Inside}

@@ -6,6 +6,7 @@ defmodule NativeGossip.Native.DifferentialTest do
   alias NativeGossip.Dev.Beam
   alias NativeGossip.Test.{Amount, Differential, ReferencePeer, Rust}
 
+  @moduletag :slow
   @moduletag :tmp_dir
   @moduletag timeout: 1_800_000
 

@@ -7,6 +7,7 @@ defmodule NativeGossip.Native.LeaksTest do
   use ExUnit.Case, async: true
 
   @moduletag :slow
+  @moduletag skip: NativeGossip.Test.Requirement.linux()
 
   alias NativeGossip.Strategy
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside, OsProcess}

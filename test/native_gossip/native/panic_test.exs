@@ -11,6 +11,7 @@ defmodule NativeGossip.Native.PanicTest do
   use ExUnit.Case, async: true
 
   @moduletag :slow
+  @moduletag skip: NativeGossip.Test.Requirement.linux()
 
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
   alias NativeGossip.Test.{Amount, ReferencePeer, Rust, Topology, Traffic}

@@ -9,6 +9,7 @@ defmodule NativeGossip.Native.SignedVectorsTest do
 
   alias NativeGossip.Test.{Rust, SignedHeartbeat, SignedVectors}
 
+  @moduletag :slow
   @moduletag :tmp_dir
 
   @vectors "native/core/tests/vectors"

@@ -30,10 +30,10 @@ defmodule NativeGossip.Strategy.AcceptedHeartbeatsTest do
           {secret(), &signed(name: &1)}
         ] do
       strategy = start(port, secret: secret, allow: ["friend@*", "app-?@10.0.*"])
-      unique = System.unique_integer([:positive])
-      names = for n <- 1..500, do: "app-#{unique}-#{n}@10.0.0.7"
 
       without_atoms(fn ->
+        unique = System.unique_integer([:positive])
+        names = for n <- 1..500, do: "app-#{unique}-#{n}@10.0.0.7"
         assert judged(context, strategy, Enum.map(names, sign)) == %{filtered: 500}
       end)
 

@@ -90,7 +90,7 @@ defmodule NativeGossip.Strategy.CrashTest do
     # As :sys and a supervisor's functions ask.
     assert GenServer.call(strategy, :which_children) == {:error, :unknown_call}
 
-    assert %{} = NativeGossip.counters(strategy)
+    assert NativeGossip.status(strategy).topology == :lan
   end
 
   test "a connection attempt that crashes is logged, and ends nothing else" do

@@ -7,6 +7,7 @@ defmodule NativeGossip.Strategy.RestartTest do
   use ExUnit.Case, async: true
 
   @moduletag :slow
+  @moduletag skip: NativeGossip.Test.Requirement.linux()
 
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
   alias NativeGossip.Test.{Amount, Topology, Traffic}

@@ -96,6 +96,7 @@ defmodule NativeGossip.Strategy.SentHeartbeatsTest do
     heartbeat
   end
 
+  @tag :slow
   test "a drained node sends four goodbyes, and then nothing", %{port: port} do
     {:ok, _} = ReferencePeer.start_link(port: port, raw: true)
     strategy = start(port)

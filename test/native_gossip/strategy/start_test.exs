@@ -37,6 +37,7 @@ defmodule NativeGossip.Strategy.StartTest do
     refute_received {:line, :warning, _}
   end
 
+  @tag :slow
   test "a drained node falls silent, and dials no peer", %{port: port} do
     {:ok, peer} = ReferencePeer.start_link(port: port)
     witness = witness()

@@ -38,7 +38,7 @@ impl From<Event> for Told {
             Event::HeartbeatSent => Self::Sent,
             Event::HeartbeatReceived { node, source, interface, .. } => {
                 assert_eq!(source.ip(), Ipv4Addr::LOCALHOST);
-                assert_eq!(interface.as_deref(), TELLS_INTERFACES.then_some("lo"));
+                assert_eq!(interface.as_deref(), TELLS_INTERFACES.then(loopback).as_deref());
                 Self::Heard(node.to_string())
             }
             Event::PacketsRefused { cause, packets, source, .. } => {
@@ -167,11 +167,18 @@ pub(crate) fn by_address(address: Ipv4Addr) -> InterfaceSelection {
     InterfaceSelection::Listed(vec![InterfaceSelector::Address(address.into())])
 }
 
-pub(crate) fn broadcast() -> NetworkConfig {
-    NetworkConfig {
+/// `None` unless the loopback is Linux's. Others have no broadcast address.
+pub(crate) fn broadcast() -> Option<NetworkConfig> {
+    (loopback() == "lo").then(|| NetworkConfig {
         multicast_if: InterfaceSelection::Routed,
         multicast_addr: Ipv4Addr::new(127, 255, 255, 255).into(),
         broadcast_only: true,
         ..multicast()
-    }
+    })
+}
+
+/// The name of the loopback interface.
+fn loopback() -> String {
+    let interfaces = if_addrs::get_if_addrs().expect("a list");
+    interfaces.into_iter().find(|found| found.is_loopback()).expect("a loopback").name
 }
