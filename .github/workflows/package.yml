@@ -8,19 +8,20 @@ permissions:
   contents: read
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
   build:
     runs-on: ubuntu-24.04
+    timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
-      - uses: erlef/setup-beam@v1
-        with:
-          otp-version: "27"
-          elixir-version: "1.18"
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/setup
       - run: mix deps.get
       - run: bin/package dist
       - run: sudo --preserve-env=HOME env "PATH=$PATH" bin/try-package dist
       - run: tar -C dist -czf "native_gossip-$GITHUB_REF_NAME.tar.gz" native_gossip
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: package
           path: native_gossip-*.tar.gz
@@ -29,6 +30,7 @@ jobs:
   load:
     needs: build
     runs-on: ${{ matrix.system }}
+    timeout-minutes: 15
     strategy:
       matrix:
         system: [ubuntu-24.04-arm, macos-15, macos-15-intel, windows-2025]
@@ -36,13 +38,13 @@ jobs:
       run:
         shell: bash
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: package
       - uses: erlef/setup-beam@v1
         with:
-          otp-version: "27"
-          elixir-version: "1.18"
+          otp-version: "28"
+          elixir-version: "1.19"
       - run: tar -xzf native_gossip-*.tar.gz
       - run: mix deps.get && mix run -e 'IO.inspect(NativeGossip.Native.loops())'
         working-directory: native_gossip
@@ -50,12 +52,13 @@ jobs:
           MIX_ENV: prod
 
   release:
-    needs: load
+    needs: [test, load]
     runs-on: ubuntu-24.04
+    timeout-minutes: 5
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: package
       - run: gh release create "$GITHUB_REF_NAME" native_gossip-*.tar.gz --repo "$GITHUB_REPOSITORY" --generate-notes

@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -11,34 +12,49 @@ permissions:
 jobs:
   linux:
     runs-on: ubuntu-24.04
+    timeout-minutes: 40
     strategy:
       fail-fast: false
       matrix:
         include:
           - { otp: "25", elixir: "1.14" }
-          - { otp: "29", elixir: "1.19" }
+          - { otp: "29", elixir: "1.20" }
     steps:
-      - uses: actions/checkout@v5
-      - uses: erlef/setup-beam@v1
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/setup
         with:
-          otp-version: ${{ matrix.otp }}
-          elixir-version: ${{ matrix.elixir }}
+          otp: ${{ matrix.otp }}
+          elixir: ${{ matrix.elixir }}
       # Root makes network namespaces for its clusters.
-      - run: sudo --preserve-env=PATH,HOME,CI env "PATH=$PATH" bin/test
+      - run: sudo --preserve-env=HOME,CI env "PATH=$PATH" bin/test
+
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+      # The oldest versions, since formatters differ.
+      - uses: ./.github/actions/setup
+        with:
+          otp: "25"
+          elixir: "1.14"
+      - run: bin/check
 
   others:
     runs-on: ${{ matrix.system }}
+    timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
-        system: [macos-15, windows-2025]
+        include:
+          - system: macos-15
+          # The helpers that start other nodes need a Unix shell, so Windows only runs tests inside one VM.
+          - system: windows-2025
+            tests: test/native_gossip/options_test.exs test/native_gossip/options test/native_gossip/strategy_test.exs
     steps:
-      - uses: actions/checkout@v5
-      - uses: erlef/setup-beam@v1
-        with:
-          otp-version: "29"
-          elixir-version: "1.19"
+      - uses: actions/checkout@v7
+      - uses: ./.github/actions/setup
       - run: cargo clippy --workspace --all-targets --locked -- -D warnings
       - run: cargo test --workspace --locked
       - run: mix deps.get
-      - run: mix test test/native_gossip/options_test.exs test/native_gossip/strategy/start_test.exs test/native_gossip/strategy_test.exs test/native_gossip/status_test.exs
+      - run: mix test ${{ matrix.tests }}
