@@ -20,6 +20,9 @@ defmodule NativeGossip.Dev.Beam do
   @call_ms 120_000
   @applications [:libcluster, :native_gossip]
 
+  # The larger modules of Elixir and Erlang that each topology loads.
+  @for_topologies [Enum, Kernel, Keyword, List, Map, MapSet, Regex, String, Task, :re, :socket]
+
   # Several nodes share the cores of this machine: schedulers that spin would starve each other.
   @quiet ~w(+sbwt none +sbwtdcpu none +sbwtdio none)
 
@@ -48,15 +51,29 @@ defmodule NativeGossip.Dev.Beam do
 
     os_pid = peer |> :peer.call(:os, :getpid, [], @call_ms) |> List.to_integer()
     beam = %__MODULE__{peer: peer, name: name && String.to_atom(name), os_pid: os_pid}
-    {:ok, _} = call(beam, :application, :ensure_all_started, [:elixir])
-    {:ok, _} = call(beam, Application, :ensure_all_started, [:logger])
-    :ok = call(beam, LogKeeper, :start, [])
+    start_elixir(beam)
 
     for application <- Keyword.get(options, :applications, @applications) do
       {:ok, _} = call(beam, Application, :ensure_all_started, [application])
     end
 
     beam
+  end
+
+  # Loading code is most of what a node costs, and is cheaper in one batch. The first node shows which modules that needs.
+  defp start_elixir(beam) do
+    known = :persistent_term.get(__MODULE__, nil)
+    _ = call(beam, :code, :ensure_modules_loaded, [@for_topologies ++ List.wrap(known)])
+    before = call(beam, :erlang, :loaded, [])
+
+    {:ok, _} = call(beam, :application, :ensure_all_started, [:elixir])
+    {:ok, _} = call(beam, Application, :ensure_all_started, [:logger])
+    :ok = call(beam, LogKeeper, :start, [])
+
+    if known == nil,
+      do: :persistent_term.put(__MODULE__, call(beam, :erlang, :loaded, []) -- before)
+
+    :ok
   end
 
   @doc """
@@ -119,7 +136,7 @@ defmodule NativeGossip.Dev.Beam do
     named ++
       cookie ++
       ~w(-start_epmd false) ++
-      @quiet ++ ["-pa" | code_paths()] ++ Keyword.get(options, :args, [])
+      @quiet ++ code_paths() ++ Keyword.get(options, :args, [])
   end
 
   defp environment(options) do
@@ -132,19 +149,21 @@ defmodule NativeGossip.Dev.Beam do
     epmd ++ Keyword.get(options, :env, [])
   end
 
-  # OTP's own folders are there anyway. Mix takes those of Elixir that the project does not name
-  # out of the path of the VM it runs in, but the node may need them.
+  # OTP's own folders are there anyway. A node looks for each module in the folders in turn, so those that it rarely needs
+  # come last.
   defp code_paths do
     otp = to_string(:code.lib_dir())
-    elixir = :elixir |> :code.lib_dir() |> to_string() |> Path.dirname()
+    elixir = :elixir |> :code.lib_dir() |> to_string() |> Path.dirname() |> Path.expand()
+    folders = &Enum.map(&1, fn application -> Path.join([elixir, application, "ebin"]) end)
 
     ours =
-      for path <- Enum.map(:code.get_path(), &to_string/1),
-          path != ".",
-          not String.starts_with?(path, otp),
-          do: Path.expand(path)
+      for path <- :code.get_path(),
+          path != ~c".",
+          path = Path.expand(path),
+          not String.starts_with?(path, [otp, elixir]),
+          do: path
 
-    Enum.uniq(ours ++ Path.wildcard(Path.join(elixir, "*/ebin")))
+    ["-pa" | ours] ++ folders.(~w(elixir logger)) ++ ["-pz" | folders.(~w(eex ex_unit iex mix))]
   end
 
   defp erl, do: Path.join([to_string(:code.root_dir()), "bin", "erl"])

@@ -11,12 +11,20 @@ defmodule NativeGossip.Dev.Tls do
     ["-proto_dist", "inet_tls", "-ssl_dist_optfile", options_file(folder)]
   end
 
+  # Making the keys takes longer than starting a node, so all nodes share them.
+  defp server_config do
+    with nil <- :persistent_term.get(__MODULE__, nil) do
+      # OTP 27 takes none that is signed with SHA-1, and OTP 29 no key of the curve that are the defaults of this.
+      signed = [digest: :sha256, key: {:rsa, 2048, 65_537}]
+      chain = %{root: signed, intermediates: [], peer: signed}
+      chains = %{server_chain: chain, client_chain: chain}
+      %{server_config: config} = public_key(:pkix_test_data, [chains])
+      tap(config, &:persistent_term.put(__MODULE__, &1))
+    end
+  end
+
   defp options_file(folder) do
-    # OTP 27 takes none that is signed with SHA-1, and OTP 29 no key of the curve that are the defaults of this.
-    signed = [digest: :sha256, key: {:rsa, 2048, 65_537}]
-    chain = %{root: signed, intermediates: [], peer: signed}
-    chains = %{server_chain: chain, client_chain: chain}
-    %{server_config: config} = public_key(:pkix_test_data, [chains])
+    config = server_config()
     {type, key} = config[:key]
 
     write = fn name, entry ->

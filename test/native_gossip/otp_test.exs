@@ -2,6 +2,7 @@ defmodule NativeGossip.OtpTest do
   @moduledoc """
   Each function of `NativeGossip.Otp` falls back silently if a release of Erlang/OTP changes what it relies on. These tests
   fail instead. `ignores_exit?/1` needs a dead TLS connection, so `test/cluster/repair/dead_sockets_test.exs` covers it.
+  The reasons of failed attempts are in `test/native_gossip/diagnosis/witness_test.exs`.
   """
   use ExUnit.Case, async: true
 
@@ -172,25 +173,6 @@ defmodule NativeGossip.OtpTest do
     %{offered: offered, mandatory: mandatory} = Otp.handshake_flags()
     assert mandatory > 0
     assert (offered &&& mandatory) == mandatory
-  end
-
-  test "a wrong cookie shows in the exit reason on one side, and in the log on the other",
-       context do
-    [a, b] = [start(context, "a"), start(context, "b", cookie: "other")]
-
-    run(a, """
-    observer = Process.monitor(NativeGossip.Diagnosis.Witness.observe(#{inspect(b.name)}))
-    false = Node.connect(#{inspect(b.name)})
-    receive do: ({:DOWN, ^observer, _, _, _} -> :ok)
-    """)
-
-    for {beam, other} <- [{a, b}, {b, a}] do
-      last_attempt = fn ->
-        Beam.call(beam, NativeGossip.Diagnosis.Causes, :last_attempt, [other.name])
-      end
-
-      assert Await.until("the cause is known", last_attempt, &match?({:cookie, _said}, &1))
-    end
   end
 
   test "a host that was added resolves" do

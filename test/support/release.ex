@@ -22,11 +22,14 @@ defmodule NativeGossip.Test.Release do
     environment = [
       {"MIX_ENV", "prod"},
       {"REL", Path.join(folder, "rel")},
-      {"MIX_BUILD_PATH", Path.join(folder, "build")},
+      {"MIX_BUILD_PATH", Path.join(Path.dirname(Mix.Project.build_path()), "neighbour")},
       {"LIBCLUSTER_PATH", System.get_env("LIBCLUSTER_PATH", @stand_in)}
     ]
 
-    run!("mix", ["release", name, "--path", release], cd: @project, env: environment)
+    # All releases share one build, so they take turns.
+    arguments = ["release", name, "--path", release]
+    make = fn -> run!("mix", arguments, cd: @project, env: environment) end
+    :ok = :global.trans({__MODULE__, self()}, make, [node()])
     release
   end
 

@@ -10,7 +10,8 @@ for carrier <- [:tcp, :tls] do
 
     @moduletag :tmp_dir
 
-    for fate <- Everyday.fates() do
+    # A dial that fails never gets as far as TLS, so one such fate is enough with it.
+    for fate <- Everyday.fates(), carrier == :tcp or fate not in [:killed, :unknown] do
       test "with a peer that is #{fate}", %{network: network, tmp_dir: folder} do
         arguments = [unquote(fate), unquote(carrier), folder]
 

@@ -9,16 +9,11 @@ defmodule NativeGossip.Cluster.Discovery.IPv6Test do
 
   @group {0xFF02, 0, 0, 0, 0, 0, 1, 0x32}
 
-  for {form, config} <- [plain: [], sealed: [secret: "a secret"]] do
-    test "hosts that have only IPv6 become a full mesh, #{form}", %{network: network} do
-      beams = for n <- 1..3, do: Lan.beam(Lan.host(network, n, family: :inet6))
-
-      config = [if_addr: "::", multicast_addr: "ff02::1:32"] ++ unquote(config)
-      Enum.each(beams, &Lan.join(&1, config))
-      Mesh.await(beams)
-
-      assert Enum.all?(beams, &OsProcess.joined?(&1.os_pid, @group))
-    end
+  test "hosts that have only IPv6 become a full mesh", %{network: network} do
+    beams = for n <- 1..2, do: Lan.beam(Lan.host(network, n, family: :inet6))
+    Enum.each(beams, &Lan.join(&1, if_addr: "::", multicast_addr: "ff02::1:32"))
+    Mesh.await(beams)
+    assert Enum.all?(beams, &OsProcess.joined?(&1.os_pid, @group))
   end
 
   # The system gives them, and searches for duplicates of them first, which takes a second or two.

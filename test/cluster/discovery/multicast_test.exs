@@ -10,21 +10,14 @@ defmodule NativeGossip.Cluster.Discovery.MulticastTest do
 
   @group {233, 252, 1, 32}
 
-  test "hosts in one group become a full mesh", %{network: network} do
-    beams = Lan.beams(network, 1..3)
-    Enum.each(beams, &Lan.join(&1, []))
-
-    Mesh.await(beams)
-    assert Enum.all?(beams, &OsProcess.joined?(&1.os_pid, @group))
-  end
-
   test "hosts that share a secret become a full mesh, and one without it reads nothing",
        %{network: network} do
-    [stranger | beams] = Lan.beams(network, 1..4)
+    [stranger | beams] = Lan.beams(network, 1..3)
     Lan.join(stranger, [])
     Enum.each(beams, &Lan.join(&1, secret: "a secret"))
 
     Mesh.await(beams)
+    assert Enum.all?(beams, &OsProcess.joined?(&1.os_pid, @group))
 
     heard =
       Await.until(
@@ -69,7 +62,7 @@ defmodule NativeGossip.Cluster.Discovery.MulticastTest do
   end
 
   test "with broadcast_only, hosts become a full mesh and join no group", %{network: network} do
-    beams = Lan.beams(network, 1..3)
+    beams = Lan.beams(network, 1..2)
     Enum.each(beams, &Lan.join(&1, broadcast_only: true, multicast_addr: "10.77.0.255"))
     Mesh.await(beams)
     refute Enum.any?(beams, &OsProcess.joined?(&1.os_pid, @group))

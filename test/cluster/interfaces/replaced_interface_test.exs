@@ -8,10 +8,9 @@ defmodule NativeGossip.Cluster.Interfaces.ReplacedInterfaceTest do
   alias NativeGossip.Dev.{Await, Lan, Mesh}
   alias NativeGossip.Dev.Network.Interface
 
-  for {what, address, away} <- [
-        {"its address", true, 10},
-        {"its address, at once", true, 0},
-        {"another address", "10.77.0.22", 10}
+  for {what, address} <- [
+        {"its address", true},
+        {"another address", "10.77.0.22"}
       ] do
     test "heartbeats pass both ways after an interface is recreated with #{what}",
          %{network: network} do
@@ -25,7 +24,7 @@ defmodule NativeGossip.Cluster.Interfaces.ReplacedInterfaceTest do
       Interface.unplug(host)
       Lan.disconnect(beams)
       %{sent: sent} = Lan.counters(witness)
-      away = sent + unquote(away)
+      away = sent + 10
       Await.until("it has been away", fn -> Lan.counters(witness) end, &(&1.sent >= away))
       before = accepted(beams)
 

@@ -3,14 +3,12 @@ defmodule NativeGossip.Cluster.Repair.OptionTest.Case do
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
 
-  @values [[:global], [:sockets], [:address], false]
-
-  def pairs(network) do
+  def pairs(network, values) do
     hosts = Enum.map(1..2, &Lan.host(network, &1))
     args = ~w(-kernel net_ticktime 3600)
 
     pairs =
-      for {repair, n} <- Enum.with_index(@values) do
+      for {repair, n} <- Enum.with_index(values) do
         beams = for host <- hosts, do: Lan.beam(host, name: "n#{n}", args: args)
         Enum.each(beams, &Lan.join(&1, repair: repair, port: 4000 + n))
         Mesh.await(beams)
@@ -41,7 +39,7 @@ defmodule NativeGossip.Cluster.Repair.OptionTest.Global do
   alias NativeGossip.Test.Global
 
   test "only :global repairs global, and one topology is enough", %{network: network} do
-    {_hosts, pairs} = pairs(network)
+    {_hosts, pairs} = pairs(network, [[:global], [:sockets, :address], false])
     for {_repair, [_one, other]} <- pairs, do: :yes = Global.register(other, :singleton)
 
     # The guard looks for half a minute after a topology has started.
@@ -97,7 +95,7 @@ defmodule NativeGossip.Cluster.Repair.OptionTest.Sockets do
   alias NativeGossip.Dev.{Beam, Network}
 
   test "only :sockets changes a socket", %{network: network} do
-    {[_, gone], pairs} = pairs(network)
+    {[_, gone], pairs} = pairs(network, [[:sockets], [:global, :address]])
     Network.split(network, [gone])
 
     for {_, [one, other]} <- pairs,
@@ -122,7 +120,7 @@ defmodule NativeGossip.Cluster.Repair.OptionTest.Address do
   alias NativeGossip.Dev.Network.Interface
 
   test "only :address ends connections after a new address", %{network: network} do
-    {[moved, _], pairs} = pairs(network)
+    {[moved, _], pairs} = pairs(network, [[:address], [:global, :sockets]])
     for {_repair, [one, _other]} <- pairs, do: Lan.count_losses(one)
     Interface.renumber(moved, "10.77.0.77")
 

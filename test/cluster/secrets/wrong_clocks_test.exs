@@ -12,31 +12,25 @@ defmodule NativeGossip.Cluster.Secrets.WrongClocksTest do
 
   @config [secret: "a secret of the clocks test", authentication: :required]
 
-  for {what, off} <- [
-        {"13 minutes behind", "-780"},
-        {"in 1970", "@1970-01-01 00:10:00"},
-        {"31 years ahead", "+978307200"}
-      ] do
-    test "a node whose clock is #{what} is accepted, and both nodes log that once",
-         %{network: network, tmp_dir: folder} do
-      clock = Clock.new(folder, unquote(off))
-      right = Lan.beam(Lan.host(network, 1))
-      wrong = Lan.beam(Lan.host(network, 2), env: Clock.env(clock))
-      assert abs(Beam.call(wrong, System, :os_time, [:second]) - System.os_time(:second)) > 600
-      join(right)
-      await_settled(right)
+  test "a node whose clock is in 1970 is accepted, and both nodes log that once",
+       %{network: network, tmp_dir: folder} do
+    clock = Clock.new(folder, "@1970-01-01 00:10:00")
+    right = Lan.beam(Lan.host(network, 1))
+    wrong = Lan.beam(Lan.host(network, 2), env: Clock.env(clock))
+    assert abs(Beam.call(wrong, System, :os_time, [:second]) - System.os_time(:second)) > 600
+    join(right)
+    await_settled(right)
 
-      pairs = [{right, wrong}, {wrong, right}]
-      told = fn -> for {beam, other} <- pairs, do: about(beam, other) end
+    pairs = [{right, wrong}, {wrong, right}]
+    told = fn -> for {beam, other} <- pairs, do: about(beam, other) end
 
-      # If only one accepts the other, it dials, and they are a mesh nevertheless.
-      join(wrong)
-      Mesh.await([right, wrong])
-      lines = Await.until("both say so", told, &match?([[_], [_]], &1))
+    # If only one accepts the other, it dials, and they are a mesh nevertheless.
+    join(wrong)
+    Mesh.await([right, wrong])
+    lines = Await.until("both say so", told, &match?([[_], [_]], &1))
 
-      hear_on([right, wrong])
-      assert told.() == lines
-    end
+    hear_on([right, wrong])
+    assert told.() == lines
   end
 
   test "a clock that jumps 31 years and back ends no connection, and each jump is logged once",

@@ -41,7 +41,8 @@ defmodule NativeGossip.Topology.SupervisorTest do
     helpers = Await.until("all are back", alive, &(length(&1) == 7))
     assert loop in helpers
 
-    monitors = Enum.map(helpers, &Process.monitor/1)
+    # The supervisor logs its end, and that must not come after the test.
+    monitors = Enum.map([:sys.get_state(strategy).supervisor | helpers], &Process.monitor/1)
     Process.exit(strategy, :kill)
     for monitor <- monitors, do: assert_receive({:DOWN, ^monitor, _, _, _})
   end

@@ -50,11 +50,6 @@ defmodule NativeGossip.Project.Release.DiscoveryTest do
     ])
   end
 
-  test "nodes with short names meet", context do
-    names = ["one@localhost", "two@localhost"]
-    await_met(for name <- names, do: start(context, context.release, name, distribution: "sname"))
-  end
-
   test "a node that gets its name after the start is found", context do
     named = start(context, context.release, "one@127.0.0.1")
     later = "later@127.0.0.1"

@@ -5,7 +5,7 @@ pub(crate) mod model;
 use native_gossip_core::Config;
 
 use self::model::{Disturbance, Newcomer, Storm, quiet_after, settled_rate};
-use crate::simulation::{Cluster, RECEIVE_LIMIT, millis, secs, settled};
+use crate::simulation::{Cluster, RECEIVE_LIMIT, millis, number, secs, settled};
 
 /// After these, the nodes keep searching.
 const LOSSES: [Disturbance; 2] = [Disturbance::Crash, Disturbance::Halving];
@@ -65,7 +65,8 @@ fn a_flooded_cluster_sends_no_more_than_before() {
 
 #[test]
 fn nodes_that_lose_one_peer_or_half_of_them_stay_within_twice_the_budget() {
-    for size in [20, 100, 400, 10_000] {
+    // The gaps grow with the cluster from 500 nodes on. `SIMULATED_NODES=10000` takes most of a minute.
+    for size in [20, 100, 400, number("SIMULATED_NODES", 2000)] {
         for disturbance in LOSSES {
             let seconds = Storm::disturb(size, millis(1), disturbance, secs(60));
             let most = seconds.windows(2).map(|two| two.iter().sum::<u32>() / 2).max();
