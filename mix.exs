@@ -37,28 +37,6 @@ defmodule NativeGossip.MixProject do
     ]
   end
 
-  # All that decides which system a build is for. The compiler task saves it beside the library.
-  @spec built_for() :: String.t()
-  def built_for do
-    device = ~w(TARGET_ARCH TARGET_CPU TARGET_OS TARGET_ABI)
-    names = ["CARGO_BUILD_TARGET" | if(System.get_env("TARGET_OS"), do: device, else: [])]
-    settings = for name <- names, value = System.get_env(name), do: " with #{name}=#{value}"
-    "#{:erlang.system_info(:system_architecture)}#{settings}"
-  end
-
-  # Mix only compiles a fetched dependency again if its .app file is missing. But it reads this file for every build.
-  @spec expire_stale_build() :: :ok | {:error, File.posix()}
-  def expire_stale_build do
-    native = Path.join(Mix.Project.app_path(), "priv/native")
-    library? = Enum.any?(~w(so dll), &File.exists?("#{native}/native_gossip_nif.#{&1}"))
-
-    if library? and File.read("#{native}/built_for") == {:ok, built_for()} do
-      :ok
-    else
-      File.rm(Path.join(Mix.Project.compile_path(), "native_gossip.app"))
-    end
-  end
-
   defp elixirc_paths(:dev), do: ["lib", "dev"]
   defp elixirc_paths(:test), do: ["lib", "dev/support", "dev/bench", "test/support"]
   defp elixirc_paths(_), do: ["lib"]
@@ -152,5 +130,3 @@ defmodule NativeGossip.MixProject do
     ]
   end
 end
-
-NativeGossip.MixProject.expire_stale_build()

@@ -168,7 +168,7 @@ defmodule NativeGossip.Native do
   defp systems do
     with {:ok, path} <- path(~c"built_for"),
          {:ok, built} <- File.read(path) do
-      "It was built on #{built}, and this is #{:erlang.system_info(:system_architecture)}. "
+      "It was built for #{built}, and this is #{:erlang.system_info(:system_architecture)}. "
     else
       {:error, _missing} -> ""
     end

@@ -61,7 +61,7 @@ defmodule Mix.NativeGossip.Library do
 
     if Target.unknown_to_cargo?() do
       Mix.raise(
-        "#{failed} cargo doesn't read TARGET_OS. Set CARGO_BUILD_TARGET to Rust's name for #{Target.system()}."
+        "#{failed} cargo doesn't read TARGET_OS or TARGET_ABI. Set CARGO_BUILD_TARGET to Rust's name for #{Target.system()}."
       )
     end
 

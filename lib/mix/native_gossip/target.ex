@@ -1,11 +1,11 @@
 defmodule Mix.NativeGossip.Target do
   @moduledoc false
-  # The system that a build is for, and which precompiled library fits it. `mix.exs` lists the variables that this reads.
+  # The system that a build is for, and which precompiled library fits it.
 
   @doc "The system to compile for: Cargo's target, that of Nerves or Burrito, or this one."
   @spec system() :: String.t()
   def system do
-    case {variable("CARGO_BUILD_TARGET"), variable("TARGET_OS")} do
+    case {variable("CARGO_BUILD_TARGET"), variable("TARGET_OS") || implied_os()} do
       # Rust means ARMv6 by this name, whereas Erlang has it on every 32-bit ARM.
       {"arm-unknown-linux-gnueabihf", _os} -> "armv6-unknown-linux-gnueabihf"
       {nil, nil} -> host()
@@ -48,12 +48,24 @@ defmodule Mix.NativeGossip.Target do
 
   defp host, do: List.to_string(:erlang.system_info(:system_architecture))
 
-  # Many builds have a TARGET_ARCH for other reasons, so these only count with TARGET_OS. What they leave out is as here.
+  # TARGET_ABI is enough to name another system, as for rustler_precompiled. Burrito's users only set it to musl.
+  defp implied_os do
+    case {variable("TARGET_ABI"), :os.type()} do
+      {nil, _os} -> nil
+      {"musl" <> _, _os} -> "linux"
+      {_abi, {:unix, os}} -> Atom.to_string(os)
+      {_abi, {:win32, _name}} -> "windows"
+    end
+  end
+
+  # Many builds have a TARGET_ARCH for other reasons, so it doesn't count alone. What the variables leave out is as here.
   defp device(os) do
-    arch = variable("TARGET_ARCH") || hd(String.split(host(), "-"))
+    arch = variable("TARGET_ARCH") || host_arch()
     abi = variable("TARGET_ABI") || if(os == "linux" and host() =~ ~r/musl|alpine/, do: "musl")
     [arch, variable("TARGET_CPU"), os, abi] |> Enum.reject(&is_nil/1) |> Enum.join("-")
   end
+
+  defp host_arch, do: if(host() == "win32", do: "x86_64", else: hd(String.split(host(), "-")))
 
   defp variable(name) do
     value = name |> System.get_env("") |> String.trim() |> String.downcase()

@@ -21,7 +21,8 @@ defmodule Mix.Tasks.Compile.NativeGossip do
     result = install(path, Library.fetch!(quiet: File.exists?(path)))
     Enum.each([path("so"), path("dll")] -- [path], &File.rm/1)
 
-    _ = install(Path.join(folder(), "built_for"), Mix.Project.get!().built_for())
+    # If the library can't be loaded, the error names this system.
+    _ = install(Path.join(folder(), "built_for"), Target.system())
     {result, []}
   rescue
     error ->

@@ -49,12 +49,18 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
     end
   end
 
-  test "TARGET_ARCH only counts with TARGET_OS" do
+  test "TARGET_ARCH doesn't count alone" do
     host = Target.system()
     System.put_env("TARGET_ARCH", "ARM64\n")
     assert Target.system() == host
     System.put_env("TARGET_OS", "darwin")
     assert Target.library(Target.system()) == "aarch64-apple-darwin"
+  end
+
+  test "TARGET_ABI=musl alone chooses the library for musl and this processor" do
+    [arch | _] = String.split(Target.library(Target.system()), "-")
+    System.put_env("TARGET_ABI", "musl")
+    assert Target.library(Target.system()) == "#{arch}-unknown-linux-musl"
   end
 
   describe "a package" do

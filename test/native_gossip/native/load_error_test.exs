@@ -18,7 +18,7 @@ defmodule NativeGossip.Native.LoadErrorTest do
       true = Beam.call(beam, :code, :replace_path, [:native_gossip, ~c"#{application}/ebin"])
 
       assert_raise RuntimeError,
-                   ~r/can't be loaded .*native_gossip_nif.* on mips, and this is .*mix deps.clean/,
+                   ~r/can't be loaded .*native_gossip_nif.* for mips, and this is .*mix deps.clean/,
                    fn ->
                      Beam.call(beam, Inside, :start_cluster, [
                        [lan: Topology.spec(FreePort.udp())]

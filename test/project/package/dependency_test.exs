@@ -4,11 +4,10 @@ defmodule NativeGossip.Project.Package.DependencyTest do
 
   @moduletag :slow
 
-  @library "_build/prod/lib/native_gossip/priv/native/native_gossip_nif.so"
   @stand_in Path.expand("test/stand_ins/libcluster")
 
   # A second system, whose library is a dummy.
-  @other "x86_64-apple-darwin"
+  @other "armv7-unknown-linux-gnueabihf"
 
   setup_all do
     folder = Path.expand("tmp/dependency")
@@ -17,7 +16,8 @@ defmodule NativeGossip.Project.Package.DependencyTest do
     {_, 0} = System.cmd(Path.expand("bin/package"), [folder, "host"], stderr_to_stdout: true)
 
     script = """
-    (cd precompiled && printf dummy >#{@other} && sha256sum #{@other} >>SHA256SUMS)
+    printf dummy >precompiled/#{@other}
+    echo "#{Base.encode16(:crypto.hash(:sha256, "dummy"), case: :lower)}  #{@other}" >>precompiled/SHA256SUMS
     git init -q && git add -A && git -c user.name=test -c user.email=test commit -qm package
     """
 
@@ -44,7 +44,7 @@ defmodule NativeGossip.Project.Package.DependencyTest do
     end
     """)
 
-    run!(project, "mix deps.get && mix compile")
+    run!(project, "mix deps.get && CARGO_BUILD_TARGET=#{@other} mix compile")
     %{project: project}
   end
 
@@ -64,41 +64,23 @@ defmodule NativeGossip.Project.Package.DependencyTest do
 
   defp start(project), do: run!(project, "mix run -e 'App.main([])'")
 
-  test "a build notices another target, and a missing library", %{project: project} do
-    library = Path.join(project, @library)
-    run!(project, "CARGO_BUILD_TARGET=#{@other} mix compile")
-    assert File.read!(library) == "dummy"
-    assert start(project) =~ "it is loaded"
-    refute start(project) =~ "==> native_gossip"
+  test "a library for another system is refused with both systems and a command that helps",
+       %{project: project} do
+    error = start(project)
 
-    File.rm!(library)
-    assert start(project) =~ "it is loaded"
-  end
+    assert error =~
+             "built for #{@other}, and this is #{:erlang.system_info(:system_architecture)}"
 
-  test "a library from source stays while the target does", %{project: project} do
-    library = Path.join(project, @library)
-    on_exit(fn -> File.rm!(library) end)
-
-    File.write!("#{project}/built.so", "from source")
-    artifact = ~s("name":"native_gossip_nif","filenames":["#{project}/built.so"])
-    File.write!("#{project}/cargo", "#!/bin/sh\necho '#{artifact}'\n")
-    File.chmod!("#{project}/cargo", 0o755)
-
-    run!(
-      project,
-      ~S(PATH="$PWD:$PATH" NATIVE_GOSSIP_BUILD=1 mix deps.compile native_gossip --force)
-    )
-
-    run!(project, "TARGET_ARCH=amd64 mix compile")
-    assert File.read!(library) == "from source"
-  end
-
-  test "the command in the load error works without MIX_ENV", %{project: project} do
-    File.write!(Path.join(project, @library), "no library")
-    [_, command] = Regex.run(~r/`(mix .+?)`/, start(project))
-
+    [_, command] = Regex.run(~r/`(mix .+?)`/, error)
     run!(project, "env -u MIX_ENV #{command}")
     assert start(project) =~ "it is loaded"
+  end
+
+  test "reading mix.exs with another target leaves the build as it is", %{project: project} do
+    files = fn -> Path.wildcard("#{project}/_build/prod/lib/native_gossip/{ebin,priv}/**") end
+    assert [_ | _] = before = files.()
+    run!(project, "TARGET_OS=windows mix run --no-compile --no-deps-check --no-start -e :ok")
+    assert files.() == before
   end
 
   test "an escript says that it needs to be a release", %{project: project} do
