@@ -75,7 +75,7 @@ defmodule NativeGossip.Telemetry do
   def poll, do: Enum.each(Directory.all(), &poll/1)
 
   defp poll(entry) do
-    case Snapshot.take(entry) do
+    case Snapshot.take(entry, :findings) do
       {:ok, snapshot} -> Event.emit(entry.topology, {:cluster_polled, gauges(snapshot)})
       {:error, %ArgumentError{} = _stopped} -> :ok
       {:error, _timeout} -> Event.emit(entry.topology, {:cluster_polled, gauges_without_answer()})

@@ -87,7 +87,7 @@ defmodule NativeGossip.Diagnosis.Prober do
   end
 
   defp failing(entry) do
-    case Snapshot.take(entry) do
+    case Snapshot.take(entry, :findings) do
       {:ok, snapshot} -> snapshot.failing
       {:error, _stopped_or_busy} -> %{}
     end

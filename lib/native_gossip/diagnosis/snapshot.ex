@@ -16,10 +16,13 @@ defmodule NativeGossip.Diagnosis.Snapshot do
         }
 
   @typedoc "What the Rust loop says: its status, its peers, and the names of those that are connected as hidden nodes."
-  @type reading :: %{status: map, peers: [map], hidden: [String.t()]}
+  @type reading :: %{wanted: wanted, status: map, peers: [map], hidden: [String.t()]}
 
-  @spec take(Entry.t(), :status | :peers) :: {:ok, t} | {:error, Exception.t()}
-  def take(entry, wanted \\ :status) do
+  @typedoc "With `:findings`, the status leaves out the repairs, for which `global` has to be asked. `:peers` is everything."
+  @type wanted :: :findings | :status | :peers
+
+  @spec take(Entry.t(), wanted) :: {:ok, t} | {:error, Exception.t()}
+  def take(entry, wanted) do
     warnings =
       Enum.concat([
         NodeWatch.warnings(entry),
@@ -50,7 +53,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
 
   defp uncalled?(_problem, _called), do: false
 
-  @spec take!(Entry.t(), :status | :peers) :: t
+  @spec take!(Entry.t(), wanted) :: t
   def take!(entry, wanted) do
     case take(entry, wanted) do
       {:ok, snapshot} -> snapshot
@@ -59,11 +62,12 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   end
 
   @doc "Runs in the process that serves the loop, so packets wait meanwhile."
-  @spec read(Native.t(), :status | :peers) :: reading
+  @spec read(Native.t(), wanted) :: reading
   def read(native, wanted) do
     hidden = Enum.map(Node.list(:hidden), &Atom.to_string/1)
 
     %{
+      wanted: wanted,
       status: Native.status(native),
       peers: if(wanted == :peers, do: Native.peers(native), else: []),
       # Hidden nodes that send no heartbeats are consoles and tools, so they are left out.
@@ -73,7 +77,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
 
   @spec new(reading, topology :: term, options :: map, [Event.t()]) :: t
   def new(%{status: fields} = reading, topology, options, warnings) do
-    status = status(fields, topology, options)
+    status = fields |> status(topology, options) |> add_repairs(reading.wanted)
 
     {of_connections, of_heartbeats} =
       Enum.split_with(fields.problems, &(&1.problem in [:unreachable, :unstable]))
@@ -104,19 +108,22 @@ defmodule NativeGossip.Diagnosis.Snapshot do
 
   # The NIF returns `counters`, `last_refused` and `peers` as keyword lists.
   defp status(fields, topology, options) do
-    {repairs_off, repair_limits} = Limits.current()
-
     %{
       struct(Status, fields)
       | topology: topology,
         authentication: options.authentication,
-        repairs_off: repairs_off,
-        repair_limits: repair_limits,
         unheard: fields.unheard -- Node.list(:hidden),
         counters: Map.new(fields.counters),
         last_refused: Map.new(fields.last_refused),
         peers: Map.new(fields.peers)
     }
+  end
+
+  defp add_repairs(status, :findings), do: status
+
+  defp add_repairs(status, _wanted) do
+    {off, limits} = Limits.current()
+    %{status | repairs_off: off, repair_limits: limits}
   end
 
   # A probe that is older than the problem was about an earlier problem, so it doesn't count.
