@@ -7,6 +7,7 @@ defmodule NativeGossip.Bench do
 
   @benchmarks [
     Bench.Recovery,
+    Bench.Connect,
     Bench.Everyday,
     Bench.Formation,
     Bench.Heartbeats,

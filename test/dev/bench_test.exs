@@ -29,10 +29,10 @@ defmodule NativeGossip.Dev.BenchTest do
   end
 
   test "each plot is in docs/performance.md, and each file of figures is of a command" do
-    paper = File.read!("docs/performance.md")
+    page = File.read!("docs/performance.md")
 
     for plot <- Path.wildcard("dev/bench/plots/*.gp"),
-        do: assert(paper =~ "](performance/#{Path.basename(plot, ".gp")}.svg)")
+        do: assert(page =~ "](performance/#{Path.basename(plot, ".gp")}.svg)")
 
     for file <- Path.wildcard("docs/performance/*.json"), json = File.read!(file) do
       assert [_, name] = Regex.run(~r/"command":"[^"]*bin\/bench (\w+)/, json)
