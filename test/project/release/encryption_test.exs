@@ -228,13 +228,19 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     refute String.contains?(log, [key, "PrivateKey", @cookie])
   end
 
-  test "without a file that has a key, only eval runs", context do
+  test "without a key and a certificate, only eval and version run", context do
     host = host(context, 1)
+    [key, certificates] = String.split(File.read!(context.pem), ~r/(?=-----BEGIN CERT)/, parts: 2)
 
-    for pem <- [nil, "/missing.pem", context.folder, "/dev/null"] do
+    parts =
+      for {name, text} <- [key: key, certificates: certificates],
+          do: tap(Path.join(context.folder, "#{name}.pem"), &File.write!(&1, text))
+
+    for pem <- [nil, "/missing.pem", context.folder | parts] do
       assert {"TLS needs the cluster's PEM file" <> _, 1} = run(context, host, pem, ["start"])
     end
 
     assert run(context, host, nil, ["eval", "IO.write(:done)"]) == {"done", 0}
+    assert run(context, host, nil, ["version"]) == {"neighbour 0.1.0\n", 0}
   end
 end
