@@ -52,6 +52,7 @@ defmodule NativeGossip.Upgrade do
   @doc "Restarts the application with the modules that are now in the code path. The appup loads this one."
   @spec replace_code() :: :ok
   def replace_code do
+    # The result of `info/0` isn't documented. `Otp` can't wrap it: that module is still the old version's.
     restart_type = :application.info()[:started][:native_gossip]
     if restart_type, do: :ok = Application.stop(:native_gossip)
 

@@ -5,7 +5,7 @@ defmodule Mix.Tasks.NativeGossip.Gen.Secret do
 
       $ mix native_gossip.gen.secret
 
-  The instructions go to stderr. In scripts, use `openssl rand -base64 32` instead: Mix may compile before it runs a task,
+  The instructions go to stderr. In scripts, use `openssl rand -hex 32` instead: Mix may compile before it runs a task,
   and that output would end up in the secret.
 
   Nothing is written to a file. All nodes of a cluster need the same secret.
