@@ -102,7 +102,7 @@ defmodule NativeGossip.MixProject do
         ~w(docs/effects.md docs/upgrading.md docs/containers.md docs/phoenix.md docs/encryption.md docs/performance.md) ++
         ["SECURITY.md"]
 
-    internals = ~w(docs/protocol.md ARCHITECTURE.md CONTRIBUTING.md)
+    internals = ~w(docs/protocol.md native/core/HEARTBEATS.md ARCHITECTURE.md CONTRIBUTING.md)
 
     [
       main: "readme",
@@ -126,7 +126,7 @@ defmodule NativeGossip.MixProject do
         ~w(precompiled .cargo/config.toml lib docs mix.exs Cargo.toml Cargo.lock README.md CHANGELOG.md SECURITY.md) ++
           ~w(ARCHITECTURE.md CONTRIBUTING.md LICENSE-MIT LICENSE-APACHE THIRD-PARTY.md) ++
           for(crate <- ~w(core net nif), do: "native/#{crate}/{Cargo.toml,src}") ++
-          ["native/core/benches"]
+          ~w(native/core/benches native/core/HEARTBEATS.md)
     ]
   end
 end

@@ -4,14 +4,15 @@ defmodule NativeGossip.Docs.ReferencesTest do
   alias NativeGossip.Options
 
   @third_party "THIRD-PARTY.md"
-  @pages (Path.wildcard("*.md") -- [@third_party]) ++ Path.wildcard("docs/*.md")
+  @pages (Path.wildcard("*.md") -- [@third_party]) ++
+           Path.wildcard("docs/*.md") ++ Path.wildcard("native/core/*.md")
 
   for page <- @pages do
     test "each link in #{page} leads to an existing file and heading" do
       page = unquote(page)
 
       for {file, anchor} <- links(page) do
-        target = Path.join(Path.dirname(page), file)
+        target = Path.expand(file, Path.dirname(page))
         assert File.regular?(target), "#{page} links to #{file}, which is not there"
         assert anchor == nil or anchor in headings(target), "#{file} has no heading ##{anchor}"
       end
