@@ -71,6 +71,7 @@ defmodule NativeGossip.ProbeTest do
       assert probe(epmd, connect: :failed).cause == :silent
     end
 
+    @tag :slow
     test "only keeps one atom after a hundred probes", %{epmd: epmd} do
       b = beam(epmd, name: "b@127.0.0.1", args: ["+zdntgc", "1"])
       :ok = Beam.call(b, Probed, :watch, [])

@@ -27,6 +27,7 @@ defmodule Mix.Tasks.NativeGossip.DoctorTest do
     assert run("--json") =~ ~r/\A{.*"code":"socket".*"ok":false}\n\z/
   end
 
+  @tag :slow
   test "it takes no unicast packets from a node on this host", %{port: port} = context do
     strategy = start(port)
     doctor = Task.async(fn -> NativeGossip.Doctor.run(config: [cluster: "blue"], seconds: 2) end)

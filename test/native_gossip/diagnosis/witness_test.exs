@@ -4,6 +4,8 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
   """
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   import NativeGossip.Test.Connecting
 
   alias NativeGossip.Probe

@@ -5,6 +5,7 @@ defmodule NativeGossip.Native.LoadErrorTest do
   alias NativeGossip.Test.Topology
 
   @tag :tmp_dir
+  @tag :slow
   test "a library that is missing or damaged is named at the start", %{tmp_dir: folder} do
     application = Path.join(folder, "native_gossip")
     File.mkdir_p!("#{application}/priv/native")

@@ -1,6 +1,8 @@
 defmodule NativeGossip.Native.VmStopTest do
   use ExUnit.Case, async: true
 
+  @moduletag :slow
+
   alias NativeGossip.Dev.{Beam, FreePort, OsProcess}
   alias NativeGossip.Test.Faults.Stopping
 

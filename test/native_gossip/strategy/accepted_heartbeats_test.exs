@@ -23,6 +23,7 @@ defmodule NativeGossip.Strategy.AcceptedHeartbeatsTest do
     end
   end
 
+  @tag :slow
   test "a name that no pattern allows is refused before it becomes an atom",
        %{port: port} = context do
     for {secret, sign} <- [

@@ -21,6 +21,7 @@ defmodule NativeGossip.Topology.SupervisorTest do
 
   def block(_event, _measurements, _metadata, _config), do: Process.sleep(:infinity)
 
+  @tag :slow
   test "heartbeats go on while net_kernel and a telemetry handler hang", %{port: port} do
     :telemetry.attach(__MODULE__, [:native_gossip, :group, :joined], &__MODULE__.block/4, nil)
     on_exit(fn -> :telemetry.detach(__MODULE__) end)
