@@ -46,9 +46,11 @@ defmodule NativeGossip.Test.Formatter do
 
   defp note(_event, state), do: state
 
-  @dialyzer {:no_return, fail: 0}
   defp fail do
     IO.puts("This run fails, because it has to run all tests (FAIL_ON_SKIP).")
-    System.at_exit(fn _status -> exit({:shutdown, 1}) end)
+    System.at_exit(&exit_with_failure/1)
   end
+
+  @spec exit_with_failure(non_neg_integer) :: no_return
+  defp exit_with_failure(_status), do: exit({:shutdown, 1})
 end
