@@ -37,6 +37,7 @@ defmodule NativeGossip.Bench do
         Plots.draw()
 
       {:run, runs, write?} ->
+        runs = Enum.filter(runs, fn {module, _} -> may_run?(module) end)
         runs |> Enum.flat_map(fn {module, _} -> module.about().examples end) |> build()
         Enum.each(runs, fn {module, arguments} -> measure(module, arguments, write?) end)
 
@@ -64,7 +65,7 @@ defmodule NativeGossip.Bench do
   end
 
   defp parse_words([], write?) do
-    {:run, for(module <- all(), may_run?(module), do: {module, defaults(module)}), write?}
+    {:run, for(module <- all(), do: {module, defaults(module)}), write?}
   end
 
   defp parse_words([name | words], write?) do

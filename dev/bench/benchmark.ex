@@ -7,8 +7,8 @@ defmodule NativeGossip.Bench.Benchmark do
   @typedoc """
   An argument is a positive integer. One whose default is a list takes all numbers that are left.
 
-  `examples` are the programs in `native/*/examples` that it needs. One that needs `root` is left out of a run of
-  all where it has not got it.
+  `examples` are the programs in `native/*/examples` that it needs. One that needs `root` is left out
+  without it.
   """
   @type about :: %{
           :name => String.t(),
