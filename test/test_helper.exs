@@ -8,6 +8,9 @@ end
 whole? =
   System.argv() |> Enum.drop_while(&(&1 != "test")) |> Enum.drop(1) |> Enum.any?(asked_for?)
 
+# A strategy logs its last events when it stops. Later versions of ExUnit have ended the test's capture by then.
+_ = :logger.set_handler_config(:default, :level, :error)
+
 # Most tests wait for nodes of their own, so many run at the same time. No deadline is one that a busy machine misses,
 # and that of a whole test is the longest: the others say what was waited for.
 ExUnit.start(
