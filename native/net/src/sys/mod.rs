@@ -146,7 +146,9 @@ mod tests {
     #[test]
     fn joining_replaces_a_membership_that_was_left_behind() {
         let (group, address) = (Ipv4Addr::new(233, 252, 1, 37), Ipv4Addr::LOCALHOST);
-        let loopback = InterfaceAddress { name: "lo".into(), index: 1, address: LOCAL };
+        let found = crate::interfaces::list().expect("the interfaces");
+        let mut interfaces = found.into_iter().map(|found| found.interface);
+        let loopback = interfaces.find(|it| it.address == LOCAL).expect("a loopback");
         let socket = UdpSocket::bind((group, 0).into()).expect("a free port");
         let other_source = Ipv4Addr::new(127, 0, 0, 9);
         SockRef::from(&socket).join_ssm_v4(&other_source, &group, &address).expect("joined");
