@@ -30,7 +30,7 @@ defmodule NativeGossip.StrategyTest do
 
       ReferencePeer.heartbeat(peer, :"friend@10.0.0.7")
       assert_receive {:connect, :"friend@10.0.0.7"}
-      assert %{accepted: 1, announced: 1} = await_counter(strategy, :echoed)
+      assert %{accepted: 1, announced: 1} = await_counter(strategy, :announced)
     end
   end
 
@@ -60,7 +60,8 @@ defmodule NativeGossip.StrategyTest do
     {:ok, peer} = ReferencePeer.start_link(port: port)
     strategy = start_plain(port)
     for _ <- 1..20, do: ReferencePeer.heartbeat(peer, :"friend@10.0.0.7")
-    assert %{announced: 1} = await_counter(strategy, :accepted, 20)
+    await_counter(strategy, :accepted, 20)
+    assert %{announced: 1} = await_counter(strategy, :announced)
     assert_receive {:connect, :"friend@10.0.0.7"}
     refute_received {:connect, _}
   end
