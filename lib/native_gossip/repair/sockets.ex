@@ -59,10 +59,7 @@ defmodule NativeGossip.Repair.Sockets do
   end
 
   @impl true
-  def terminate(_reason, state) do
-    for {_sender, connection} <- state.open, do: RetryCap.lift(connection.cap)
-    finish(follow(state), now() + @last_wait)
-  end
+  def terminate(_reason, state), do: finish(follow(state), now() + @last_wait)
 
   # The VM may be about to stop, and would wait for the sockets that still send.
   defp finish(state, deadline) do

@@ -82,7 +82,7 @@ defmodule NativeGossip.Cluster.Repair.RetryCapTest do
     Await.until("it is capped", fn -> settings(one) end, &match?({_timeout, 1_000}, &1))
 
     Beam.call(one, Inside, :stop_cluster, [])
-    assert settings(one) == @untouched
+    Await.until("the cap is lifted", fn -> settings(one) end, &(&1 == @untouched))
     Beam.kill(one)
   end
 

@@ -1,0 +1,33 @@
+defmodule NativeGossip.Repair.CutTest do
+  use ExUnit.Case, async: true
+
+  alias NativeGossip.Dev.{Beam, Epmd, FreePort, Lan}
+  alias NativeGossip.Test.Global
+
+  @moduletag :slow
+
+  # Returns the connected nodes after a cut, during whose delay this code has run.
+  defp cut(beam, peer, meanwhile) do
+    code = """
+    entry = NativeGossip.Topology.Directory.find!(:lan)
+    cut = NativeGossip.Repair.Cut.start(entry, peer, :down_after, 500)
+    monitor = Process.monitor(cut)
+    :erlang.suspend_process(cut)
+    #{meanwhile}
+    :erlang.resume_process(cut)
+    receive do: ({:DOWN, ^monitor, _, _, :normal} -> Node.list())
+    """
+
+    elem(Beam.call(beam, Code, :eval_string, [code, [peer: peer.name]]), 0)
+  end
+
+  test "a cut ends its own connection, but not one that has replaced it" do
+    epmd = Epmd.start_link(address: "127.0.0.1")
+    [a, b] = for name <- ~w(a b), do: Global.start(epmd, name, ~w(-connect_all false))
+    Lan.join(a, port: FreePort.udp(), multicast_if: "127.0.0.1")
+    Global.connect(a, b)
+
+    assert cut(a, b, "true = Node.disconnect(peer) and Node.connect(peer)") == [b.name]
+    assert cut(a, b, "") == []
+  end
+end
