@@ -204,14 +204,14 @@ defmodule NativeGossip.OtpTest do
     :yes = Global.register(b, :singleton)
     Global.lock(b)
     assert connect(a, b)
-    Await.until("it is working", fn -> view.(a) end, &(&1.working == [b.name] and &1.done == []))
+    Await.until("it is working", fn -> view.(a) end, &(&1.exchanges == %{b.name => :working}))
 
     Global.release(b)
     Global.await_sync([a, b])
-    assert view.(a).done == [b.name]
+    assert view.(a).exchanges == %{b.name => :done}
 
     Global.forget(a, b)
-    assert %{done: [], working: []} = view.(a)
+    assert view.(a).exchanges == %{}
     assert Global.owner(a, :singleton) == nil
 
     # It doesn't wait for the peer, so it can't stop halfway.
@@ -234,8 +234,8 @@ defmodule NativeGossip.OtpTest do
     for beam <- [a, b], do: :yes = Global.register(beam, :singleton, &Global.slow_resolve/3)
     assert connect(a, b)
 
-    views = for beam <- [a, b], do: global(a, :view, [beam.name])
-    {resource, requester} = global(a, :exchange_lock, views)
+    lockers = for beam <- [a, b], do: global(a, :view, [beam.name]).locker
+    {resource, requester} = global(a, :exchange_lock, lockers)
     locks = fn -> Beam.call(a, :ets, :tab2list, [:global_locks]) end
     assert Await.until("it is taken", locks, &match?([{^resource, ^requester, _}], &1))
   end
@@ -248,7 +248,7 @@ defmodule NativeGossip.OtpTest do
     assert global(a, :peers, [b.name]) == []
     assert global(a, :ping, [a.name, b.name]) == :ok
     assert global(a, :restart_exchange, [b.name, nil, nil]) == :ok
-    assert global(a, :view, [a.name]).working == []
+    assert global(a, :view, [a.name]).exchanges == %{}
     assert Beam.connected(a) == []
   end
 
@@ -258,7 +258,9 @@ defmodule NativeGossip.OtpTest do
     CrossedDials.introduce(a, b, c)
 
     forgotten = fn ->
-      Enum.flat_map([a, b], &Beam.call(&1, NameExchange, :forgotten, []))
+      for sides <- Beam.call_all([a, b], NameExchange, :sides, []),
+          {peer, %{state: :forgotten}} <- sides,
+          do: peer
     end
 
     Await.until("one has forgotten the other", forgotten, &(&1 != []))

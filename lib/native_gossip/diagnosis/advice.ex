@@ -91,7 +91,8 @@ defmodule NativeGossip.Diagnosis.Advice do
   end
 
   defp by_facts(:global_stuck, %{silent: true}) do
-    "It doesn't answer. Check whether it is frozen or cut off. Erlang gives it up when its ticks time out"
+    "It doesn't answer. Check whether it is frozen or cut off. Erlang gives it up when its ticks time out. " <>
+      "If it is short of CPU, give it more, or raise net_setuptime"
   end
 
   defp by_facts(:twin, %{waiting: true}) do

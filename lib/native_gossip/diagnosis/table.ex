@@ -6,6 +6,8 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @by_address "in a release, RELEASE_DISTRIBUTION=name and RELEASE_NODE=app@ADDRESS"
 
+  @overload "If nodes are short of CPU, give them more, or raise net_setuptime"
+
   @host [
     {:not_alive, :warning, "this node has no name, so it sends no heartbeats and can't connect",
      "Start it with --name or --sname. In a release, set RELEASE_DISTRIBUTION=sname, or remove that variable"},
@@ -82,7 +84,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:not_allowed_here, :warning, "it isn't on this node's :net_kernel.allow/1 list",
      "Pass it to :net_kernel.allow/1 on this node"},
     {:net_kernel_busy, :warning, "this node's net_kernel didn't answer within {timeout_ms}",
-     "Before OTP 28, one slow DNS lookup can block it. Time `getent hosts HOST` for all nodes"},
+     "Before OTP 28, one slow DNS lookup can block it. Time `getent hosts HOST` for all nodes. #{@overload}"},
     {:connect_crashed, :warning,
      "the topology's connect or list_nodes function crashed: {reason}",
      "Correct the option, or leave it out to use the default"},
@@ -122,9 +124,9 @@ defmodule NativeGossip.Diagnosis.Table do
        "and that the node isn't suspended"},
     {:silent, :warning,
      "{endpoint} accepted the connection, but didn't answer within {timeout_ms}",
-     "Check whether the node is suspended (`ps` shows state T), overloaded, or waiting for the DNS"},
+     "Check whether the node is suspended (`ps` shows state T) or waiting for the DNS. #{@overload}"},
     {:closed, :warning, "{endpoint} closed the connection at the start of the handshake",
-     "Read the other node's log"},
+     "Read the other node's log. #{@overload}"},
     {:tls_there, :warning, "it uses TLS, and this node doesn't",
      "Start all nodes with -proto_dist inet_tls, or none"},
     {:tls_here, :warning, "this node uses TLS, and the other one doesn't",
@@ -142,16 +144,17 @@ defmodule NativeGossip.Diagnosis.Table do
     {:cookie, :warning, "the nodes have different cookies", "Give both nodes the same cookie"},
     {:kept_apart, :warning, "`global` cuts connections because {pair} can't reach each other",
      "Read the status of those two. If it names no obstacle, check that neither has dist_auto_connect set, " <>
-       "then test the path with a doctor on both hosts (options answer and to)"},
+       "then test the path with a doctor on both hosts (options answer and to). #{@overload}"},
     {:disconnected, :warning,
      "this node keeps closing the connection, and `global` logged no reason",
      "Look for calls to Node.disconnect/1, for example in another libcluster strategy. " <>
        "If Logger hides warnings, it may still be `global`"},
     {:unstable, :warning, "it keeps ending",
-     "Give all nodes the same net_ticktime. Then read the other node's log, and look for crashes and for firewalls that drop idle connections"},
+     "Give all nodes the same net_ticktime. Then read the other node's log, and look for crashes and for firewalls that drop idle connections. " <>
+       @overload},
     {:timed_out, :warning,
      "Erlang gave up after {timeout_ms}, although {endpoint} answers a probe",
-     "Check that the other node can connect back, then look for slow DNS lookups and overloaded hosts"},
+     "Check that the other node can connect back, then look for slow DNS lookups. #{@overload}"},
     {:unknown, :warning,
      "the cause is unknown. The name, the address and the port {endpoint} are right",
      "Search the other node's log for \"Invalid challenge reply\" (the cookie) and \"disallowed node\""},
@@ -169,7 +172,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:name_forms, :warning, "some nodes have long names ({long}), others short ones ({short})",
      "Start all nodes with --name, or all with --sname"},
     {:not_connected, :warning, "unable to connect to {node}, although its heartbeats arrive",
-     "If this lasts, NativeGossip.Doctor.run/0 looks for the cause"},
+     "If this lasts, NativeGossip.Doctor.run/0 looks for the cause. #{@overload}"},
     {:hears_nobody, :warning, "{node} doesn't hear any other node",
      "Check its secret, its multicast_if, and that its firewall lets UDP in"},
     {:heard_by_nobody, :warning, "no other node hears {node}",
@@ -194,8 +197,7 @@ defmodule NativeGossip.Diagnosis.Table do
        "Then check the firewalls and the switch (IGMP snooping needs a querier)"},
     {:global_stuck, :warning,
      "`global` keeps waiting for {node}, so nodes lack each other's names, and a singleton may run twice",
-     "Disconnect it once with Node.disconnect/1. If this comes back, look for a function that hangs while it " <>
-       "resolves a name conflict"},
+     "#{@overload}. Otherwise look for a function that hangs while it resolves a name conflict, and restart its node"},
     {:mnesia_apart, :warning,
      "{node} is connected and in this node's Mnesia schema, but Mnesia doesn't run on both together",
      "Start Mnesia after NativeGossip.Await, as the manual's page \"In your application\" shows, and restart the node " <>

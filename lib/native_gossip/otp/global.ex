@@ -8,15 +8,13 @@ defmodule NativeGossip.Otp.Global do
   @typedoc """
   What one node's `global` is doing.
 
-    * `done`: the nodes with which it has exchanged names
-    * `working`: those with which it is doing that, however slowly
+    * `exchanges`: the nodes with which it has exchanged names (`:done`), or is doing that, however slowly (`:working`)
     * `connections`: its ID for the connection to each node
     * `locker`: the process that takes the lock for its exchanges
     * `counts`: how many names it has of each owner that was asked for
   """
   @type view :: %{
-          done: [node],
-          working: [node],
+          exchanges: %{node => :done | :working},
           connections: %{node => integer},
           locker: pid,
           counts: [non_neg_integer]
@@ -76,18 +74,19 @@ defmodule NativeGossip.Otp.Global do
   @doc "The view of a node's `global`. It is nil if that doesn't take part, or if its OTP release keeps its state differently."
   @spec view(node, owners :: [node]) :: view | nil
   def view(node, owners \\ []) do
-    counting = for owner <- owners, do: {:ets, :select_count, [:global_names, match(owner, true)]}
     questions = [protocol(), {:global_group, :group_configured, []}, {:global, :info, []}]
 
     or_else(nil, fn ->
-      [@protocol, false = _groups?, state | counts] = ask(node, questions ++ counting)
+      [@protocol, false = _groups?, state | counts] = ask(node, questions ++ counting(owners))
 
       {:state, {:conf, true = _connect_all, _}, %{} = known, synced, resolvers, _, _, locker, _,
        _, _} = state
 
+      working = Map.new(resolvers, fn {other, _tag, _resolver} -> {other, :working} end)
+      done = for other <- synced, is_map_key(known, other), into: %{}, do: {other, :done}
+
       %{
-        done: Enum.filter(synced, &is_map_key(known, &1)),
-        working: Enum.map(resolvers, fn {other, _tag, _resolver} -> other end),
+        exchanges: Map.merge(working, done),
         connections: for({{:connection_id, other}, id} <- known, into: %{}, do: {other, id}),
         locker: locker,
         counts: counts
@@ -104,6 +103,19 @@ defmodule NativeGossip.Otp.Global do
       [@protocol, names] = ask(node, [protocol(), {:ets, :select, [:global_names, spec]}])
       MapSet.new(names)
     end)
+  end
+
+  @doc "Like `names/2`, but only counts them for each owner. Returns nil if the node doesn't say."
+  @spec counts(node, owners :: [node]) :: [non_neg_integer] | nil
+  def counts(node, owners) do
+    or_else(nil, fn ->
+      [@protocol | counts] = ask(node, [protocol() | counting(owners)])
+      counts
+    end)
+  end
+
+  defp counting(owners) do
+    for owner <- owners, do: {:ets, :select_count, [:global_names, match(owner, true)]}
   end
 
   defp match(owner, result) do
@@ -124,9 +136,9 @@ defmodule NativeGossip.Otp.Global do
     end)
   end
 
-  @doc "The lock that these two take on all nodes for their exchange. Several processes can hold it at once."
-  @spec exchange_lock(view, view) :: {:global, [pid]}
-  def exchange_lock(here, there), do: {:global, Enum.sort([here.locker, there.locker])}
+  @doc "The lock that these two lockers take on all nodes for their exchange. Several processes can hold it at once."
+  @spec exchange_lock(pid, pid) :: {:global, [pid]}
+  def exchange_lock(here, there), do: {:global, Enum.sort([here, there])}
 
   @doc """
   Makes `global` on this node and on a peer forget each other, and exchange their names again. These are the messages with
@@ -164,5 +176,5 @@ defmodule NativeGossip.Otp.Global do
     :erpc.call(node, :lists, :zipwith, [&:erlang.apply/2, functions, arguments])
   end
 
-  defp connected?(node), do: node in Node.list([:this, :visible])
+  defp connected?(node), do: node == node() or node in Node.list()
 end

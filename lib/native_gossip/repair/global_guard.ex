@@ -4,18 +4,23 @@ defmodule NativeGossip.Repair.GlobalGuard do
   # third node introduces the two just after they lost each other. Nothing in Erlang retries, so one lacks the other's names
   # for good. This process gives each new connection a `Pair` that repairs that, and warns about those that stay unfinished.
   # There is one in each VM, and it only acts while a topology wants the repair `:global`.
+  #
+  # A *look* reads `global`'s state once for all pairs. If that has changed since the last look, `global` is at work, however
+  # slowly. Questions would only slow it further, so the pairs and the roll calls wait until it stands still.
 
   use GenServer
 
   alias NativeGossip.Repair.{NameExchange, Pair}
-  alias NativeGossip.Topology.{Directory, Event}
+  alias NativeGossip.Topology.{Deadline, Directory, Event}
 
   # Nodes of all versions send to this name.
   @name NativeGossip.Topology.GlobalGuard
 
-  # After any connection has begun or ended, `global` may forget another node. So the guard reads its state this often.
+  # After any connection has begun or ended, `global` may forget another node. So the guard looks this many more times, and
+  # for as long as it has pairs.
   @looks 15
   @look_ms 2_000
+  @answer_ms 1_000
 
   # Once a pair is overdue, roll calls look for the node that it waits for. Two in a row must agree, which takes 20 s.
   @overdue_ms 12_000
@@ -23,7 +28,14 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   # A connected node is in `pairs` while it is watched, and then in `done`. `unfinished` has the time at which its `Pair`
   # first said so. `suspected` has the warnings that the last roll call suggested, and is nil if none is scheduled.
-  defstruct looks_left: 0, pairs: %{}, done: MapSet.new(), unfinished: %{}, suspected: nil
+  # `seen` is the result of the last look, and `still?` says whether the one before saw the same.
+  defstruct looks_left: 0,
+            seen: nil,
+            still?: false,
+            pairs: %{},
+            done: %{},
+            unfinished: %{},
+            suspected: nil
 
   @spec child_spec(term) :: Supervisor.child_spec()
   def child_spec(_), do: %{id: @name, start: {__MODULE__, :start_link, []}}
@@ -52,15 +64,15 @@ defmodule NativeGossip.Repair.GlobalGuard do
     Process.flag(:trap_exit, true)
     __MODULE__ = :ets.new(__MODULE__, [:named_table])
     :ok = :net_kernel.monitor_nodes(true)
-    {:ok, wake(%__MODULE__{})}
+    {:ok, wake(%__MODULE__{}, Node.list())}
   end
 
   @impl true
-  def handle_cast(_wake, state), do: {:noreply, wake(state)}
+  def handle_cast(_wake, state), do: {:noreply, wake(state, Node.list())}
 
   @impl true
-  def handle_info({:nodeup, _node}, state), do: {:noreply, wake(state)}
-  def handle_info({:nodedown, node}, state), do: {:noreply, state |> drop(node) |> wake()}
+  def handle_info({:nodeup, node}, state) when node != node(), do: {:noreply, wake(state, [node])}
+  def handle_info({:nodedown, node}, state), do: {:noreply, state |> drop(node) |> wake([])}
 
   def handle_info({:guarding, node}, state) when is_map_key(state.pairs, node) do
     Pair.guarded(state.pairs[node])
@@ -68,50 +80,63 @@ defmodule NativeGossip.Repair.GlobalGuard do
   end
 
   def handle_info(:look, state) do
-    if state.looks_left > 1, do: schedule(:look, @look_ms)
-    forgotten = if topology(), do: NameExchange.forgotten(), else: []
-    done = MapSet.difference(state.done, MapSet.new(forgotten))
-    {:noreply, watch(%{state | done: done, looks_left: state.looks_left - 1})}
+    state = look(state, topology())
+    looks_left = max(state.looks_left - 1, if(state.pairs == %{}, do: 0, else: 1))
+    if looks_left > 0, do: schedule(:look, @look_ms)
+    {:noreply, %{state | looks_left: looks_left}}
   end
 
-  def handle_info({:unfinished, pair}, state) do
-    if state.suspected == nil, do: schedule(:roll_call, @roll_call_ms)
-    since = for {peer, ^pair} <- state.pairs, into: %{}, do: {peer, now()}
-    unfinished = Map.merge(since, state.unfinished)
-    {:noreply, watch(%{state | unfinished: unfinished, suspected: state.suspected || []})}
+  # A pair of an earlier connection may have reported just before it was dropped.
+  def handle_info({Pair, pair, peer, news}, state) do
+    {:noreply, if(state.pairs[peer] == pair, do: note(state, peer, news), else: state)}
   end
 
-  def handle_info({:EXIT, pair, _reason}, state) do
-    case Enum.find(state.pairs, &match?({_peer, ^pair}, &1)) do
-      {peer, _pair} -> {:noreply, %{drop(state, peer) | done: MapSet.put(state.done, peer)}}
-      nil -> {:noreply, state}
-    end
-  end
-
-  def handle_info(:roll_call, state), do: {:noreply, state |> watch() |> roll_call()}
+  def handle_info(:roll_call, state), do: {:noreply, roll_call(state)}
   def handle_info(_stray, state), do: {:noreply, state}
-
-  defp wake(state) do
-    if Node.list() != [] and topology() != nil do
-      if state.looks_left == 0, do: schedule(:look, @look_ms)
-      watch(%{state | looks_left: @looks})
-    else
-      watch(state)
-    end
-  end
 
   # The events are about the whole VM, so only the first topology emits them.
   defp topology, do: List.first(Directory.repairing(:global))
 
-  defp watch(state) do
-    case topology() do
-      nil ->
-        Enum.reduce(Map.keys(state.pairs), state, &drop(&2, &1))
+  defp wake(state, []) when state.pairs == %{} and state.done == %{}, do: state
 
-      entry ->
-        new = Enum.reject(Node.list(), &(is_map_key(state.pairs, &1) or &1 in state.done))
-        %{state | pairs: Enum.into(new, state.pairs, &{&1, start_pair(&1, entry)})}
+  defp wake(state, peers) do
+    if entry = topology() do
+      if state.looks_left == 0, do: schedule(:look, @look_ms)
+      watch(%{state | looks_left: @looks}, peers, entry)
+    else
+      state
     end
+  end
+
+  defp look(state, nil), do: Enum.reduce(Map.keys(state.pairs), state, &drop(&2, &1))
+
+  defp look(%{seen: seen} = state, entry) do
+    case Deadline.within(@answer_ms, &NameExchange.sides/0) do
+      ^seen -> look_closer(%{state | still?: true}, entry)
+      {:error, _busy} -> %{state | still?: false}
+      changed -> %{state | still?: false, seen: changed}
+    end
+  end
+
+  # A peer that exchanges no names stays forgotten. So the last look starts no pair, or there would always be another one.
+  defp look_closer(state, entry) do
+    forgotten = for {peer, %{state: :forgotten}} <- state.seen, state.looks_left > 1, do: peer
+    state = watch(%{state | done: Map.drop(state.done, forgotten)}, forgotten, entry)
+    for {peer, side} <- state.seen, pair = state.pairs[peer], do: Pair.look(pair, side)
+    state
+  end
+
+  defp note(state, peer, :done), do: %{drop(state, peer) | done: Map.put(state.done, peer, true)}
+
+  defp note(state, peer, :unfinished) do
+    if state.suspected == nil, do: schedule(:roll_call, @roll_call_ms)
+    unfinished = Map.put_new(state.unfinished, peer, now())
+    %{state | unfinished: unfinished, suspected: state.suspected || []}
+  end
+
+  defp watch(state, peers, entry) do
+    new = Enum.reject(peers, &(is_map_key(state.pairs, &1) or is_map_key(state.done, &1)))
+    %{state | pairs: Enum.into(new, state.pairs, &{&1, start_pair(&1, entry)})}
   end
 
   defp start_pair(peer, entry) do
@@ -128,16 +153,21 @@ defmodule NativeGossip.Repair.GlobalGuard do
     for silent? <- [true, false], do: :ets.delete(__MODULE__, stuck(peer, silent?))
     if unfinished == %{}, do: :ets.delete_all_objects(__MODULE__)
 
-    %{state | pairs: pairs, unfinished: unfinished, done: MapSet.delete(state.done, peer)}
+    %{state | pairs: pairs, unfinished: unfinished, done: Map.delete(state.done, peer)}
   end
 
   defp roll_call(state) when state.unfinished == %{}, do: %{state | suspected: nil}
 
   defp roll_call(state) do
+    state = if state.still?, do: warn(state), else: state
+    schedule(:roll_call, @roll_call_ms)
+    state
+  end
+
+  defp warn(state) do
     overdue = for {peer, since} <- state.unfinished, now() - since >= @overdue_ms, do: peer
     suspected = suspects(overdue)
     publish(Enum.filter(suspected, &(&1 in state.suspected)))
-    schedule(:roll_call, @roll_call_ms)
     %{state | suspected: suspected}
   end
 

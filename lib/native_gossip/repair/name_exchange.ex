@@ -9,6 +9,9 @@ defmodule NativeGossip.Repair.NameExchange do
   @typedoc "What one end thinks of the other. It is also `:done` if it isn't meant to exchange names."
   @type state :: :done | :working | :forgotten
 
+  @typedoc "One end of an exchange, with its ID for the connection and the process that takes its lock."
+  @type side :: %{state: state, id: integer | nil, locker: pid | nil}
+
   @typedoc """
   An exchange that won't go on by itself: one end has forgotten the other, or both are done and still a name is `lost`.
   `ends` has the state of this node and of the peer, each with its ID for the connection.
@@ -31,50 +34,54 @@ defmodule NativeGossip.Repair.NameExchange do
   # How often to look whether a restarted exchange is over. `global` begins it after one to three seconds.
   @exchange_polls 500
 
-  @doc "What this node thinks of a connected one. This sends nothing."
-  @spec state(node) :: state
-  def state(peer), do: state(Global.view(node()), peer)
-
-  defp state(nil, _peer), do: :done
-
-  defp state(view, peer) do
-    cond do
-      peer in view.done -> :done
-      peer in view.working -> :working
-      true -> :forgotten
-    end
+  @doc "This node's side of its exchange with each connected node. This sends nothing."
+  @spec sides() :: %{node => side}
+  def sides do
+    peers = Node.list()
+    view = Global.view(node())
+    Map.new(peers, &{&1, side(view, &1)})
   end
 
-  @doc "The connected nodes that this one has forgotten. This sends nothing."
-  @spec forgotten() :: [node]
-  def forgotten do
-    case Deadline.within(@answer_timeout, fn -> Global.view(node()) end) do
-      {:error, _busy} -> []
-      view -> Enum.filter(Node.list(), &(state(view, &1) == :forgotten))
-    end
+  defp our_side(peer), do: side(Global.view(node()), peer)
+
+  defp side(nil, _peer), do: %{state: :done, id: nil, locker: nil}
+
+  defp side(view, peer) do
+    state = Map.get(view.exchanges, peer, :forgotten)
+    %{state: state, id: view.connections[peer], locker: view.locker}
+  end
+
+  @doc "Whether a peer surely has the names of this node's processes. It is only asked if there are any."
+  @spec has_our_names?(node) :: boolean
+  def has_our_names?(peer) do
+    owners = [node()]
+    before = Global.names(node(), owners)
+    Enum.empty?(before) or counts_agree?(owners, before, Global.counts(peer, owners))
   end
 
   @doc """
   Asks a peer how far the exchange is, and waits for its answer. Names come and go, so after an `earlier` stall, only
   those count as lost that were lost then too.
   """
-  @spec progress(node, earlier :: stall | nil) :: progress
-  def progress(peer, earlier) do
+  @spec progress(node, ours :: side, earlier :: stall | nil) :: progress
+  def progress(_peer, %{locker: nil}, _earlier), do: :done
+
+  def progress(peer, ours, earlier) do
     owners = [node(), peer]
     before = Global.names(node(), owners)
 
-    with %{} = there <- Global.view(peer, owners),
-         %{} = here <- Global.view(node()) do
-      ours = {state(here, peer), here.connections[peer]}
-      theirs = {state(there, node()), there.connections[node()]}
-      stall = %{ends: [ours, theirs], lost: MapSet.new(), lock: Global.exchange_lock(here, there)}
+    if there = Global.view(peer, owners) do
+      theirs = side(there, node())
+      ends = [{ours.state, ours.id}, {theirs.state, theirs.id}]
+      lock = Global.exchange_lock(ours.locker, theirs.locker)
+      stall = %{ends: ends, lost: MapSet.new(), lock: lock}
 
-      case Keyword.keys(stall.ends) do
+      case Keyword.keys(ends) do
         [:done, :done] -> judge_names(%{stall | lost: lost(owners, before, there)}, earlier)
         states -> if :forgotten in states, do: {:stalled, stall}, else: :working
       end
     else
-      nil -> :done
+      :done
     end
   end
 
@@ -85,15 +92,14 @@ defmodule NativeGossip.Repair.NameExchange do
   defp judge_names(stall, _other),
     do: if(Enum.empty?(stall.lost), do: :done, else: {:stalled, stall})
 
-  # Counting is enough, unless names have changed meanwhile.
   defp lost(owners, before, there) do
-    counts = for owner <- owners, do: MapSet.size(owned(before, owner))
+    if counts_agree?(owners, before, there.counts), do: MapSet.new(), else: compare_names(owners)
+  end
 
-    if counts == there.counts and Global.names(node(), owners) == before do
-      MapSet.new()
-    else
-      compare_names(owners)
-    end
+  # Counting is enough, unless names have changed meanwhile.
+  defp counts_agree?(owners, before, counts) do
+    counts == Enum.map(owners, &MapSet.size(owned(before, &1))) and
+      Global.names(node(), owners) == before
   end
 
   # This sends no more than an exchange does. Our own table is read before and after the peer's, to allow for changes.
@@ -139,7 +145,7 @@ defmodule NativeGossip.Repair.NameExchange do
 
   defp restart_locked(peer, %{ends: [{_, id_here}, {_, id_there}] = ends, lock: lock} = stall) do
     # The last holder of the lock may have introduced the two.
-    stalled? = match?({:stalled, %{ends: ^ends}}, progress(peer, stall))
+    stalled? = match?({:stalled, %{ends: ^ends}}, progress(peer, our_side(peer), stall))
 
     if stalled? do
       true = :global.del_lock(lock, [node(), peer])
@@ -161,7 +167,7 @@ defmodule NativeGossip.Repair.NameExchange do
   end
 
   defp await_end(peer, polls) do
-    if polls > 0 and state(peer) != :done do
+    if polls > 0 and our_side(peer).state != :done do
       Process.sleep(@poll_ms)
       await_end(peer, polls - 1)
     else

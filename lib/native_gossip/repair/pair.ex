@@ -9,9 +9,6 @@ defmodule NativeGossip.Repair.Pair do
   alias NativeGossip.Repair.NameExchange
   alias NativeGossip.Topology.Event
 
-  # In ms, before each look.
-  @pause 2_000
-
   # While this end is working, the exchange may only be slow. So the peer is only asked at every fifth look.
   @slow_looks 5
 
@@ -20,55 +17,78 @@ defmodule NativeGossip.Repair.Pair do
 
   # `same` counts the looks in a row that saw the `stall`.
   @enforce_keys [:peer, :guard, :topology]
-  defstruct @enforce_keys ++ [looks: 0, stall: nil, same: 0, repairs: 0]
+  defstruct @enforce_keys ++ [guarded?: false, looks: 0, stall: nil, same: 0, repairs: 0]
 
-  @doc "The caller gets `{:unfinished, pid}` after each look that finds the exchange unfinished."
+  @doc """
+  The caller gets `{Pair, pid, peer, :unfinished}` after each look that finds the exchange unfinished, and the same with
+  `:done` at the end.
+  """
   @spec start_link(peer :: node, topology :: term) :: pid
   def start_link(peer, topology) do
     pair = %__MODULE__{peer: peer, guard: self(), topology: topology}
-    spawn_link(fn -> watch(pair) end)
+    spawn_link(fn -> run(pair) end)
   end
 
   @doc "Says that the peer has a guard too, which watches its own end."
   @spec guarded(pid) :: :guarded
   def guarded(pair), do: send(pair, :guarded)
 
+  @doc "Gives the pair this node's side of the exchange, as the guard has just read it."
+  @spec look(pid, NameExchange.side()) :: {:look, NameExchange.side()}
+  def look(pair, side), do: send(pair, {:look, side})
+
+  defp run(pair) do
+    watch(pair)
+  after
+    report(pair, :done)
+  end
+
   defp watch(pair) do
-    Process.sleep(@pause)
-    pair = %{pair | looks: pair.looks + 1}
-
-    case look(pair, NameExchange.state(pair.peer)) do
-      :done -> :ok
-      :working -> pair |> report() |> note(nil) |> watch()
-      {:stalled, stall} -> pair |> report() |> note(stall) |> repair() |> watch()
-    end
-  end
-
-  # All that a guarded peer can't see by itself is whether it has this node's names.
-  defp look(%{stall: nil, repairs: 0} = pair, :done) do
-    if guarded?() and Enum.empty?(Global.names(node(), [node()])), do: :done, else: ask(pair)
-  end
-
-  defp look(pair, :done), do: ask(pair)
-
-  defp look(pair, :working) when pair.stall == nil and rem(pair.looks, @slow_looks) != 0,
-    do: :working
-
-  # The answer may never come, so the guard has to know first.
-  defp look(pair, _unfinished), do: pair |> report() |> ask()
-
-  defp ask(pair), do: NameExchange.progress(pair.peer, pair.stall)
-
-  defp guarded? do
     receive do
-      :guarded -> true
-    after
-      0 -> false
+      :guarded -> watch(%{pair | guarded?: true})
+      {:look, side} -> examine(%{pair | looks: pair.looks + 1}, side)
     end
   end
 
-  defp report(pair) do
-    send(pair.guard, {:unfinished, self()})
+  defp examine(pair, side) do
+    # An answer may never come, so the guard has to know first.
+    if side.state != :done, do: report(pair, :unfinished)
+
+    case progress(pair, side) do
+      :done -> :ok
+      :working -> pair |> report(:unfinished) |> note(nil) |> watch_again()
+      {:stalled, stall} -> pair |> report(:unfinished) |> note(stall) |> repair() |> watch_again()
+    end
+  end
+
+  # Looks that came during a question or a repair are out of date.
+  defp watch_again(pair) do
+    receive do
+      {:look, _side} -> watch_again(pair)
+    after
+      0 -> watch(pair)
+    end
+  end
+
+  defp progress(%{stall: nil, looks: looks}, %{state: :working})
+       when rem(looks, @slow_looks) != 0,
+       do: :working
+
+  # A guarded peer reads its own state. That leaves whether it exchanges names at all, and whether it has this node's.
+  defp progress(%{guarded?: true, stall: nil} = pair, %{state: :working}) do
+    if Global.takes_part?(pair.peer), do: :working, else: :done
+  end
+
+  defp progress(%{guarded?: true, stall: nil, repairs: 0} = pair, %{state: :done} = side) do
+    if NameExchange.has_our_names?(pair.peer), do: :done, else: ask(pair, side)
+  end
+
+  defp progress(pair, side), do: ask(pair, side)
+
+  defp ask(pair, side), do: NameExchange.progress(pair.peer, side, pair.stall)
+
+  defp report(pair, news) do
+    send(pair.guard, {__MODULE__, self(), pair.peer, news})
     pair
   end
 

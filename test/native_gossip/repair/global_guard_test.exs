@@ -190,7 +190,8 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Busy do
 
     arguments =
       for {beam, peer} <- [{a, b.name}, {b, a.name}], into: %{} do
-        {:stalled, stall} = Beam.call(beam, NameExchange, :progress, [peer, nil])
+        side = Beam.call(beam, NameExchange, :sides, [])[peer]
+        {:stalled, stall} = Beam.call(beam, NameExchange, :progress, [peer, side, nil])
         {beam, [peer, stall]}
       end
 
@@ -203,7 +204,7 @@ end
 defmodule NativeGossip.Repair.GlobalGuardTest.Stuck do
   use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
-  test "a repair that can't get the lock is a finding, until its remedy has", %{epmd: epmd} do
+  test "a repair that can't get the lock is a finding, until the lock is free", %{epmd: epmd} do
     [a, b] = beams = for name <- ~w(a b), do: start(epmd, name)
     connect(a, b)
     await_sync(beams)
@@ -213,16 +214,14 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Stuck do
     forget(a, b)
     guard(a)
     log = fn -> Enum.join(Lan.lines(a, :warning), "\n") end
-    Await.until("it warns", log, &(&1 =~ ~r/^\[global_stuck\].*Node.disconnect/m))
+    Await.until("it warns", log, &(&1 =~ ~r/^\[global_stuck\].*net_setuptime/m))
     assert :global_stuck in Lan.warnings(a)
     assert repairs([a]) == 0
     assert :global_stuck in Enum.map(Lan.doctor(a).findings, & &1.code)
 
-    Beam.call(a, Node, :disconnect, [b.name])
     release(a)
-    connect(a, b)
     assert await_owner(beams, :singleton) == [b.name]
-    refute :global_stuck in Lan.warnings(a)
+    Await.until("it is over", fn -> Lan.warnings(a) end, &(:global_stuck not in &1))
   end
 end
 
