@@ -204,7 +204,7 @@ defmodule NativeGossip.Otp do
   end
 
   @spec tcp?(term) :: boolean
-  def tcp?(port), do: is_port(port) and Port.info(port, :name) == {:name, ~c"tcp_inet"}
+  def tcp?(port), do: is_port(port) and :erlang.port_info(port, :name) == {:name, ~c"tcp_inet"}
 
   defp links(pid) do
     {:links, links} = Process.info(pid, :links)

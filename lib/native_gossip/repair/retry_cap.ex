@@ -48,7 +48,7 @@ defmodule NativeGossip.Repair.RetryCap do
   end
 
   defp retries do
-    case File.read("/proc/sys/net/ipv4/tcp_retries2") do
+    case :file.read_file("/proc/sys/net/ipv4/tcp_retries2") do
       {:ok, text} -> text |> String.trim() |> String.to_integer()
       {:error, _hidden} -> @linux_retries
     end
@@ -61,11 +61,11 @@ defmodule NativeGossip.Repair.RetryCap do
   @spec adjust(cap :: pid | nil, sender :: port | pid, Otp.socket(), capped :: settings) ::
           pid | nil
   def adjust(cap, sender, socket, capped) do
-    case read(socket.port) do
-      {^capped, true = _needs_cap?} ->
+    case suits?(info(socket.port)) and read(socket.port) do
+      ^capped ->
         cap
 
-      {@untouched, true = _needs_cap?} ->
+      @untouched ->
         :ok = lift(cap)
         caller = self()
         Process.spawn(fn -> hold(caller, sender, socket, capped) end, priority: :high)
@@ -91,22 +91,23 @@ defmodule NativeGossip.Repair.RetryCap do
   def suits?(nil), do: false
   def suits?(info), do: info.retransmits > 0 and info.timeout_ms <= div(@cap, 2)
 
+  defp info(port) do
+    {@tcp, option, size} = TcpInfo.option()
+
+    case :inet.getopts(port, [raw(option, size)]) do
+      {:ok, [{:raw, _, _, bytes}]} -> TcpInfo.parse(bytes)
+      _closed_or_odd -> nil
+    end
+  end
+
+  # A timeout of ours would override the one that the user's keepalive settings give.
   defp read(port) do
-    {@tcp, info, size} = TcpInfo.option()
-    options = [:keepalive, raw(@user_timeout, 4), raw(@rto_max, 4), raw(info, size)]
-
-    case :inet.getopts(port, options) do
+    case :inet.getopts(port, [:keepalive, raw(@user_timeout, 4), raw(@rto_max, 4)]) do
       {:ok,
-       [
-         {:keepalive, keepalive?},
-         {:raw, _, _, <<timeout::32-native>>},
-         {:raw, _, _, <<cap::32-native>>},
-         {:raw, _, _, info}
-       ]} ->
-        # A timeout of ours would override the one that the user's keepalive settings give.
-        {{timeout, cap}, not keepalive? and suits?(TcpInfo.parse(info))}
+       [{:keepalive, false}, {_, _, _, <<timeout::32-native>>}, {_, _, _, <<cap::32-native>>}]} ->
+        {timeout, cap}
 
-      _closed_or_odd ->
+      _keepalive_or_closed ->
         nil
     end
   end

@@ -17,18 +17,23 @@ defmodule NativeGossip.Repair.Sockets do
   alias NativeGossip.Repair.{RetryCap, TcpInfo}
   alias NativeGossip.Topology.{Distribution, Entry}
 
-  # All times are in ms. The first pauses of TCP are short, so the cap may come this late.
-  @cap_tick 2_000
-  @ending_tick 250
+  # All times are in ms. A *look* walks all connections. The first pauses of TCP are short, so the cap may come this late.
+  @slow_tick 2_000
+
+  # While a socket may hold something up.
+  @quick_tick 250
+
+  # Changes share a look. It comes this much later for each connection that it walks, between the two ticks.
+  @delay_per_connection 50
 
   # When the topology stops, this is long enough to tell a dead host from a slow one.
   @last_wait 3_000
   @last_tick 5
 
   # `open` and `ended` map the sender of each connection (`Distribution.senders/0`) to what is known about it. `socket` is nil
-  # for an unknown carrier, and `cap` is the process of its `RetryCap`.
+  # for an unknown carrier, and `cap` is the process of its `RetryCap`. `due` is the time of the next look, if any.
   @enforce_keys [:capped, :capped_at]
-  defstruct @enforce_keys ++ [open: %{}, ended: %{}]
+  defstruct @enforce_keys ++ [open: %{}, ended: %{}, due: nil]
 
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
@@ -53,9 +58,22 @@ defmodule NativeGossip.Repair.Sockets do
   end
 
   @impl true
-  def handle_info(_timeout_or_change, state) do
-    state = state |> follow() |> free_senders() |> sweep(&TcpInfo.stalled?/1) |> adjust_caps()
-    {:noreply, state, tick(state)}
+  def handle_info(:timeout, state) do
+    state = state |> follow() |> sweep(&TcpInfo.stalled?/1) |> adjust_caps()
+    clogged = Enum.filter(state.open, &clogged?/1)
+    Enum.each(clogged, &free_sender/1)
+    state = %{state | due: nil}
+
+    cond do
+      state.ended != %{} or clogged != [] -> look_within(state, @quick_tick)
+      state.open != %{} -> look_within(state, @slow_tick)
+      true -> {:noreply, state}
+    end
+  end
+
+  def handle_info(_change, state) do
+    delay = @delay_per_connection * map_size(state.open)
+    look_within(state, delay |> max(@quick_tick) |> min(@slow_tick))
   end
 
   @impl true
@@ -71,12 +89,10 @@ defmodule NativeGossip.Repair.Sockets do
     end
   end
 
-  defp tick(state) do
-    cond do
-      state.ended != %{} or Enum.any?(Map.keys(state.open), &is_pid/1) -> @ending_tick
-      state.open != %{} and state.capped != nil -> @cap_tick
-      true -> :infinity
-    end
+  defp look_within(state, ms) do
+    now = now()
+    due = min(state.due || now + ms, now + ms)
+    {:noreply, %{state | due: due}, max(due - now, 0)}
   end
 
   # A node may have a new connection by the time that we read its :nodedown, so this compares senders and not names.
@@ -92,23 +108,32 @@ defmodule NativeGossip.Repair.Sockets do
     %{state | open: Map.merge(open, new), ended: Map.merge(state.ended, ended)}
   end
 
-  defp free_senders(state) do
-    for {sender, connection} <- state.open,
-        is_pid(sender) and Otp.ignores_exit?(sender),
-        info = info(connection),
-        dead?(info) do
-      Process.exit(sender, :kill)
-    end
+  # A sender can only be stuck while its port holds data that the OS doesn't take.
+  defp clogged?({sender, %{socket: socket}}) do
+    is_pid(sender) and socket != nil and
+      :erlang.port_info(socket.port, :queue_size) != {:queue_size, 0}
+  end
 
-    state
+  defp free_sender({sender, connection}) do
+    info = Otp.ignores_exit?(sender) && info(connection)
+    if info && dead?(info), do: Process.exit(sender, :kill)
   end
 
   # A socket without `info` has closed, or its progress can't be seen. Either way, there is nothing more to do.
   defp sweep(state, give_up?) do
-    sending = for {sender, ended} <- state.ended, info = info(ended), do: {sender, info}
+    sending =
+      for {sender, ended} <- still_open(state.ended), info = info(ended), do: {sender, info}
+
     {dropped, kept} = Enum.split_with(sending, fn {_sender, info} -> give_up?.(info) end)
     for {sender, _info} <- dropped, do: Otp.abort(state.ended[sender].socket)
     %{state | ended: Map.take(state.ended, Enum.map(kept, &elem(&1, 0)))}
+  end
+
+  defp still_open(ended) when ended == %{}, do: ended
+
+  defp still_open(ended) do
+    ports = MapSet.new(Port.list())
+    Map.filter(ended, fn {_sender, %{socket: socket}} -> socket[:port] in ports end)
   end
 
   # While nothing waits for a socket, it has to be stalled, so a host that doesn't answer gets time to come back. If
@@ -125,7 +150,7 @@ defmodule NativeGossip.Repair.Sockets do
   end
 
   defp adjust_caps(state) do
-    if state.capped != nil and now() - state.capped_at >= @cap_tick do
+    if state.capped != nil and now() - state.capped_at >= @slow_tick do
       %{state | open: Map.new(state.open, &adjust_cap(&1, state.capped)), capped_at: now()}
     else
       state

@@ -48,8 +48,8 @@ defmodule NativeGossip.Repair.TcpInfo do
   @doc "Returns nil if the answer is too short, as under an emulator."
   @spec parse(binary) :: t | nil
   def parse(<<_state, _congestion, retransmits, probes, _::binary-4, numbers::binary-68>>) do
-    [sent_ms, _, _, answered_ms, _, _, round_trip_us, variation_us] =
-      Enum.drop(for(<<number::32-native <- numbers>>, do: number), 9)
+    <<_::binary-36, sent_ms::32-native, _::binary-8, answered_ms::32-native, _::binary-8,
+      round_trip_us::32-native, variation_us::32-native>> = numbers
 
     %__MODULE__{
       retransmits: retransmits,
