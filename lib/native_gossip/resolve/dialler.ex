@@ -4,6 +4,7 @@ defmodule NativeGossip.Resolve.Dialler do
   #
   # It races several *ways* to find them (`t:Route.way/0`). One is always Erlang's own, which resolves the host name and
   # asks epmd, and no way waits long for another. So a node that Erlang can dial without help is still reached as quickly.
+  # The one exception is a TLS dial that would cross the peer's own.
   #
   # A node is *heard* if its heartbeats arrive here. Its *place* is what they say about its addresses and its port
   # (`t:Native.place/0`). Nothing here waits for a topology's loop.
@@ -56,31 +57,64 @@ defmodule NativeGossip.Resolve.Dialler do
   @spec named_address(t) :: :inet.ip_address() | nil
   def named_address(target), do: target |> look_up() |> address_or_nil()
 
-  defp look_up(target) do
-    Deadline.within(@lookup_timeout, fn -> :inet.getaddr(target.host, target.family) end)
+  defp look_up(target), do: Deadline.within(@lookup_timeout, fn -> resolve(target) end)
+
+  # Erlang would pass even an address to the resolver of the OS.
+  defp resolve(target) do
+    with {:error, _a_name} <- parse(target), do: :inet.getaddr(target.host, target.family)
   end
+
+  defp parse(%{family: :inet, host: host}), do: :inet.parse_ipv4strict_address(host)
+  defp parse(%{family: :inet6, host: host}), do: :inet.parse_ipv6strict_address(host)
 
   defp address_or_nil({:ok, address}), do: address
   defp address_or_nil({:error, _reason}), do: nil
 
   defp find_heard(target, entry, place) do
-    if Native.waiting?(entry.native) do
-      # An older node has this node's name. If we connected, the peer would drop its connection to that node.
-      {:error, :eagain}
-    else
-      accepted = take_accepted(entry, target)
-      ways = for way <- Route.ways(place), do: fn -> try_way(way, target, place, accepted) end
+    cond do
+      Native.waiting?(entry.native) ->
+        # An older node has this node's name. If we connected, the peer would drop its connection to that node.
+        {:error, :eagain}
 
-      case Deadline.first(ways, @way_head_start, Distribution.setup_time()) do
-        {:ok, {address, _port} = endpoint} ->
-          put_accepted(entry, target, address)
-          {:ok, endpoint}
+      outranked?(target) ->
+        Process.sleep(div(2 * Distribution.setup_time(), 3))
+        {entry, place} = heard(target) || {entry, place}
+        choose(target, entry, place)
 
-        {:error, _reason} ->
-          # One failed check of a node that is gone is enough. Until it is heard again, dials fail as quickly as Erlang's.
-          :ok = Native.forget_if_gone(entry.native, node_name(target))
-          {:error, :ehostunreach}
-      end
+      true ->
+        choose(target, entry, place)
+    end
+  end
+
+  # When `global` introduces two nodes, both dial, and Erlang drops the dial of the lesser name. With TLS, it only does that
+  # after the handshake, which doubles the work of a node that joins. So the lesser name waits, and Erlang ends this process
+  # when the peer's dial arrives.
+  defp outranked?(target) do
+    peer = node_name(target)
+
+    String.ends_with?(Distribution.proto_dist(), "_tls") and Atom.to_string(node()) < peer and
+      Otp.Global.expects?(String.to_existing_atom(peer))
+  end
+
+  defp choose(target, entry, place) do
+    with :unsure <- Route.sure(parse(target), place, target.family) do
+      race(target, entry, place)
+    end
+  end
+
+  defp race(target, entry, place) do
+    accepted = take_accepted(entry, target)
+    ways = for way <- Route.ways(place), do: fn -> try_way(way, target, place, accepted) end
+
+    case Deadline.first(ways, @way_head_start, Distribution.setup_time()) do
+      {:ok, {address, _port} = endpoint} ->
+        put_accepted(entry, target, address)
+        {:ok, endpoint}
+
+      {:error, _reason} ->
+        # One failed check of a node that is gone is enough. Until it is heard again, dials fail as quickly as Erlang's.
+        :ok = Native.forget_if_gone(entry.native, node_name(target))
+        {:error, :ehostunreach}
     end
   end
 
@@ -108,10 +142,10 @@ defmodule NativeGossip.Resolve.Dialler do
 
   ## The ways
 
-  defp try_way(:erlang, target, _place, _accepted) do
-    case as_erlang(target) do
-      {:ok, endpoint} -> check(endpoint, target)
-      {:error, reason} -> {:error, reason}
+  defp try_way(:erlang, target, place, _accepted) do
+    with {:ok, address} = lookup <- resolve(target),
+         :unsure <- Route.sure(lookup, place, target.family) do
+      check({address, :epmd}, target)
     end
   end
 
@@ -119,7 +153,7 @@ defmodule NativeGossip.Resolve.Dialler do
   defp try_way(:peers, target, _place, _accepted), do: search(target)
 
   defp as_erlang(target) do
-    case :inet.getaddr(target.host, target.family) do
+    case resolve(target) do
       {:ok, address} -> ask_epmd(address, target)
       {:error, reason} -> {:error, reason}
     end
@@ -127,17 +161,15 @@ defmodule NativeGossip.Resolve.Dialler do
 
   defp by_place(target, place, accepted) do
     lookup = look_up(target)
-    named = address_or_nil(lookup)
-    candidates = named |> Route.candidates(place, target.family) |> Route.demote(accepted, place)
 
-    case {lookup, candidates} do
-      # The name doesn't exist, so there is nothing to choose from. A check would double the TCP connections of a cold start.
-      {{:error, :nxdomain}, [{_address, port} = only]} when is_integer(port) and not place.gone ->
-        {:ok, only}
+    with :unsure <- Route.sure(lookup, place, target.family) do
+      named = address_or_nil(lookup)
 
-      _several_or_doubtful ->
-        checks = for candidate <- candidates, do: fn -> check(candidate, target) end
-        Deadline.first(checks, @address_head_start, checks_timeout(place, candidates))
+      candidates =
+        named |> Route.candidates(place, target.family) |> Route.demote(accepted, place)
+
+      checks = for candidate <- candidates, do: fn -> check(candidate, target) end
+      Deadline.first(checks, @address_head_start, checks_timeout(place, candidates))
     end
   end
 
@@ -226,5 +258,5 @@ defmodule NativeGossip.Resolve.Dialler do
     ArgumentError -> false
   end
 
-  defp node_name(target), do: "#{target.name}@#{target.host}"
+  defp node_name(target), do: List.to_string([target.name, ?@, target.host])
 end

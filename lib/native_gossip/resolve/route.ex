@@ -39,6 +39,22 @@ defmodule NativeGossip.Resolve.Route do
   end
 
   @doc """
+  The endpoint, if there is nothing to choose from: the heartbeats prove one address, and the `lookup` of the name leads there
+  or nowhere. A check would only double the TCP connections. After a failed dial, the name's epmd may know a better port.
+  """
+  @spec sure(lookup :: {:ok | :error, term}, Native.place(), Address.family()) ::
+          {:ok, candidate} | :unsure
+  def sure(_lookup, place, _family) when place.gone or place.port == 0, do: :unsure
+
+  def sure(lookup, place, family) do
+    case {lookup, candidates(nil, place, family)} do
+      {{:error, :nxdomain}, [only]} -> {:ok, only}
+      {{:ok, address}, [{address, _port} = only]} when not place.unreachable -> {:ok, only}
+      _several_or_doubtful -> :unsure
+    end
+  end
+
+  @doc """
   Moves a candidate to the end if it accepted the TCP connection of the last dial, and that dial still failed: the name may
   resolve to the wrong host. A peer that was merely down accepts no connection, so the order stays.
   """

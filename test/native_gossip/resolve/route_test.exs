@@ -31,4 +31,15 @@ defmodule NativeGossip.Resolve.RouteTest do
     assert Route.demote(candidates, nil, failed) == candidates
     assert Route.demote(candidates, @vpn, @place) == candidates
   end
+
+  test "the only proven address needs no check if the name leads there or nowhere" do
+    assert Route.sure({:ok, @lan}, @place, :inet) == {:ok, {@lan, 9100}}
+    assert Route.sure({:error, :nxdomain}, @place, :inet) == {:ok, {@lan, 9100}}
+    assert Route.sure({:ok, @vpn}, @place, :inet) == :unsure
+    assert Route.sure({:error, :timeout}, @place, :inet) == :unsure
+
+    for doubt <- [%{gone: true}, %{unreachable: true}, %{port: 0}, %{addresses: [@lan, @vpn]}] do
+      assert Route.sure({:ok, @lan}, Map.merge(@place, doubt), :inet) == :unsure
+    end
+  end
 end
