@@ -26,6 +26,10 @@ const COALESCING_TIME: Duration = Duration::from_micros(250);
 /// which may have to load a dozen modules.
 const EVENT_DELAY: Duration = Duration::from_millis(50);
 
+/// Each such slice ends with a review of all peers, and many peers cause many events. So it lasts at least this long for
+/// each one, up to [`REVIEW_INTERVAL`].
+const EVENT_DELAY_PER_PEER: Duration = Duration::from_millis(10);
+
 /// A review visits every peer, and each question ends a slice. So it is this rare, unless there are events.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -109,7 +113,7 @@ impl Driver {
             }
             let backlog = self.turn(now, &mut headers, &mut announce);
             if self.node.has_events() {
-                ends = ends.min(began + EVENT_DELAY);
+                ends = ends.min(began + self.event_delay());
             }
             if self.clock.time() >= ends {
                 break;
@@ -130,6 +134,11 @@ impl Driver {
 
     pub fn roll_call(&mut self) -> Vec<(NodeName, Duration)> {
         self.node.roll_call(self.clock.now())
+    }
+
+    fn event_delay(&self) -> Duration {
+        let peers = self.node.heard_peers().try_into().unwrap_or(u32::MAX);
+        EVENT_DELAY_PER_PEER.saturating_mul(peers).clamp(EVENT_DELAY, REVIEW_INTERVAL)
     }
 
     /// Carries out the commands of other threads. Returns whether one of them ends the slice.

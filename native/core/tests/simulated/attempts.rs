@@ -8,7 +8,7 @@ use std::{
 };
 
 use native_gossip_core::{
-    Config, Engine, NodeName, Report, Time,
+    Config, Engine, Event, NodeName, Report, Time,
     budget::ATTEMPTS_AT_ONCE,
     packet::{self, Keyring},
     status::PeerState,
@@ -24,11 +24,16 @@ use crate::simulation::{
 /// The longest gap between two heartbeats of a peer.
 const GAP: Duration = secs(5);
 
+/// Erlang's `net_setuptime`.
+const SETUP_TIME: Duration = secs(7);
+
 /// What becomes of connection attempts to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Answer {
     /// They succeed within 300 ms.
     Connects,
+    /// They take this much of a CPU, which they share with the attempts in flight, and fail after [`SETUP_TIME`].
+    Costs(Duration),
     /// They succeed, and the connection ends after 2 s.
     Breaks,
     /// They fail after this time.
@@ -57,6 +62,7 @@ struct Crowd {
 enum Happening {
     Heartbeat(usize),
     AttemptEnds(usize),
+    AttemptFails(usize),
     ConnectionEnds(usize),
     Deadline,
 }
@@ -92,7 +98,10 @@ impl Crowd {
     #[track_caller]
     fn connect_all(&mut self, longest: Duration) -> Duration {
         let (began, end) = (self.now, self.now + longest);
-        let waits = |peer: &Peer| peer.answer == Answer::Connects && peer.connected_at.is_none();
+        let waits = |peer: &Peer| {
+            matches!(peer.answer, Answer::Connects | Answer::Costs(_))
+                && peer.connected_at.is_none()
+        };
         while self.peers.iter().any(waits) {
             assert!(self.step(end), "waited {longest:?} for all peers to be connected");
         }
@@ -120,6 +129,10 @@ impl Crowd {
                 self.queue.push(Reverse((at, Happening::Heartbeat(n))));
             }
             Happening::AttemptEnds(n) => self.end_attempt(n),
+            Happening::AttemptFails(n) => {
+                self.in_flight -= 1;
+                self.report(n, Report::Unreachable);
+            }
             Happening::ConnectionEnds(n) => self.report(n, Report::Down),
             Happening::Deadline => {}
         }
@@ -137,19 +150,21 @@ impl Crowd {
         self.peers[n].attempts += 1;
         self.in_flight += 1;
         assert!(self.in_flight <= ATTEMPTS_AT_ONCE, "too many attempts at {:?}", self.now);
-        let time = match self.peers[n].answer {
-            Answer::Silence(time) => time,
-            _ => millis(300).mul_f64(self.rng.random()),
+        let sharing = u32::try_from(self.in_flight).expect("few");
+        let (time, end) = match self.peers[n].answer {
+            Answer::Silence(time) => (time, Happening::AttemptFails(n)),
+            Answer::Costs(cpu) if cpu * sharing > SETUP_TIME => {
+                (SETUP_TIME, Happening::AttemptFails(n))
+            }
+            Answer::Costs(cpu) => (cpu * sharing, Happening::AttemptEnds(n)),
+            _ => (millis(300).mul_f64(self.rng.random()), Happening::AttemptEnds(n)),
         };
-        self.queue.push(Reverse((self.now + time, Happening::AttemptEnds(n))));
+        self.queue.push(Reverse((self.now + time, end)));
     }
 
     fn end_attempt(&mut self, n: usize) {
         self.in_flight -= 1;
         let answer = self.peers[n].answer;
-        if let Answer::Silence(_) = answer {
-            return self.report(n, Report::Unreachable);
-        }
         self.peers[n].connected_at = Some(self.now);
         self.report(n, Report::Connected);
         if answer == Answer::Breaks {
@@ -199,6 +214,69 @@ fn silent_peers_put_500_others_off_by_three_times_at_most() {
         }
         assert!(took <= undisturbed * 3, "{took:?} with {silent} silent peers");
     }
+}
+
+#[test]
+fn slow_handshakes_finish_within_the_setup_time() {
+    for cpu in [100, 300, 600, 1000].map(millis) {
+        let mut crowd = Crowd::new(Config::default(), 1);
+        crowd.join(100, Answer::Costs(cpu), false);
+        crowd.connect_all(2 * GAP + 100 * cpu);
+        let attempts: usize = crowd.peers.iter().map(|peer| peer.attempts).sum();
+        assert_eq!(attempts, 100, "with handshakes of {cpu:?}");
+    }
+}
+
+#[test]
+fn silent_peers_delay_a_new_one_by_a_second_at_most() {
+    for (silent, is_one_host) in [(3, false), (20, false), (200, false), (200, true)] {
+        let mut crowd = Crowd::new(Config::default(), 1);
+        crowd.join(silent, Answer::Silence(SETUP_TIME), is_one_host);
+        crowd.pass(GAP);
+        crowd.join(1, Answer::Connects, false);
+        // With this name, it is up to us to dial first.
+        crowd.peers[silent].name = name("honest@host");
+        crowd.queue.push(Reverse((crowd.now, Happening::Heartbeat(silent))));
+        crowd.pass(secs(1));
+        assert_eq!(crowd.peers[silent].attempts, 1, "behind {silent} silent peers");
+    }
+}
+
+#[test]
+fn no_peer_is_probed_while_handshakes_are_slow() {
+    let probes = |cpu: Duration| {
+        let mut crowd = Crowd::new(Config::default(), 1);
+        crowd.join(1, Answer::Silence(millis(1)), false);
+        crowd.pass(secs(20));
+        crowd.join(100, Answer::Costs(cpu), false);
+        crowd.pass(secs(10));
+        crowd.engine.take_events();
+        crowd.pass(secs(40));
+        let events = crowd.engine.take_events();
+        events.iter().filter(|event| matches!(event, Event::ProbeDue(_))).count()
+    };
+    assert!(probes(millis(5)) > 0);
+    assert_eq!(probes(millis(600)), 0);
+}
+
+#[test]
+fn after_a_loss_the_greater_name_dials_first() {
+    let dials_within = |me: &str, other: &str, time: Duration| {
+        let [mut engine, mut peer] = [(me, 1), (other, 2)].map(|(node, seed)| {
+            let mut engine = Engine::new(signing(), StdRng::seed_from_u64(seed));
+            engine.set_identity(Time::ZERO, Some(name(node)));
+            engine
+        });
+        for (now, report) in [(secs(30), Report::Watched), (secs(60), Report::Down)] {
+            engine.report(Time::after(now), &name(other), report);
+            let packet = peer.heartbeat(at(now)).expect("one is due");
+            engine.receive(at(now), [10, 0, 0, 1].into(), &packet);
+        }
+        engine.next_announcement(Time::after(secs(60) + time)).is_some()
+    };
+    assert!(dials_within("b@host", "a@host", Duration::ZERO));
+    assert!(!dials_within("a@host", "b@host", millis(400)));
+    assert!(dials_within("a@host", "b@host", millis(500)));
 }
 
 #[test]

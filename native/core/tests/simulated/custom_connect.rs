@@ -41,15 +41,16 @@ fn a_failed_recheck_is_a_disconnect() {
 }
 
 #[test]
-fn sixteen_hosts_that_do_not_answer_delay_the_next_one_by_a_fifth_of_a_second() {
-    for (dead, delay_ms) in [(15, 0), (16, 200), (80, 1000)] {
+fn attempts_double_each_second_until_they_get_past_hosts_that_do_not_answer() {
+    for (dead, delay_ms) in [(2, 0), (3, 1000), (20, 3000), (80, 5000)] {
         let mut me = start();
+        let live = name("live@h");
+        hear(&mut me, "10.0.0.2", &live);
+        me.pass(millis(1));
         for n in 0..dead {
             hear(&mut me, &format!("10.0.0.{}", n + 10), &name(&format!("dead{n}@h")));
         }
-        me.pass(millis(1));
-        let (live, began) = (name("live@h"), me.now);
-        hear(&mut me, "10.0.0.2", &live);
+        let began = me.now;
         while !iter::from_fn(|| me.node.next_announcement(at(me.now))).any(|node| node == live) {
             me.pass(millis(1));
         }

@@ -42,6 +42,10 @@ const SPREAD_PER_NODE: Duration = Duration::from_millis(1);
 const SEARCH_DIVISOR: u32 = 100;
 const SHORTEST_SEARCH_GAP: Duration = Duration::from_millis(250);
 
+/// All nodes search at once, and one heartbeat is enough to bring a peer back. So the longest gap is at least this much
+/// per node, which makes 50 heartbeats per second in all.
+const SEARCH_GAP_PER_NODE: Duration = Duration::from_millis(40);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Stopped,
@@ -130,7 +134,7 @@ impl Pace {
         self.early.sent(now, self.slot(), rng);
         self.gap = Gap::draw(now, shortest..self.longest_gap, rng);
         if now < self.searches_until {
-            self.search(now, Duration::ZERO);
+            self.shrink_gap(now, self.search_gap());
         }
         if let Phase::Draining { left } = &mut self.phase {
             *left = left.saturating_sub(1);
@@ -195,7 +199,12 @@ impl Pace {
 impl Pace {
     /// Shortens the present gap, to search for a peer that was lost `missed_for` ago.
     pub fn search(&mut self, now: Time, missed_for: Duration) {
-        let longest = self.search_gap().max(missed_for / SEARCH_DIVISOR);
+        let others = self.others.try_into().unwrap_or(u32::MAX);
+        let shared = SEARCH_GAP_PER_NODE.saturating_mul(others);
+        self.shrink_gap(now, self.search_gap().max(shared).max(missed_for / SEARCH_DIVISOR));
+    }
+
+    fn shrink_gap(&mut self, now: Time, longest: Duration) {
         if longest < self.longest_gap {
             self.gap.shrink(now, longest);
         }
@@ -204,7 +213,7 @@ impl Pace {
     /// Keeps the gaps as short as at the start of a search, since another node waits for our heartbeats.
     pub(crate) fn search_until(&mut self, now: Time, until: Time) {
         self.searches_until = self.searches_until.max(until);
-        self.search(now, Duration::ZERO);
+        self.shrink_gap(now, self.search_gap());
     }
 
     /// Cuts the present gap to this length, but not below the [`search_gap`](Self::search_gap), which keeps the

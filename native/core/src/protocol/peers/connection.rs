@@ -67,6 +67,8 @@ pub(super) enum Recheck {
 pub(super) struct Turn {
     pub(super) at: Time,
     pub(super) is_retry: bool,
+    /// The peer has a head start.
+    pub(super) yields: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -193,7 +195,11 @@ impl Connection {
 
     fn queued(&self, now: Time, head_start: Duration) -> State {
         let at = self.failures.retry_at().max(now) + head_start;
-        State::Queued(Turn { at, is_retry: self.failures.count() > 0 })
+        State::Queued(Turn {
+            at,
+            yields: !head_start.is_zero(),
+            is_retry: self.failures.count() > 0,
+        })
     }
 
     /// The peer was heard, so it is no longer missed. If it `was_overdue`, its losses were an outage that is over.
@@ -235,10 +241,15 @@ impl Connection {
         match self.state {
             State::Queued(turn) => Some(turn),
             State::Up(Up { recheck: Recheck::Queued(at), .. }) => {
-                Some(Turn { at, is_retry: false })
+                Some(Turn { at, yields: false, is_retry: false })
             }
             _ => None,
         }
+    }
+
+    /// Whether it was lost, and now waits for the peer to dial.
+    pub(super) fn awaits_reunion(&self) -> bool {
+        self.turn().is_some_and(|turn| turn.yields && turn.is_retry)
     }
 
     pub(super) fn is_idle(&self) -> bool {

@@ -21,7 +21,10 @@ fn after(inputs: &[Input]) -> Connection {
 #[test]
 fn a_peer_is_dialled_after_its_head_start_and_only_once() {
     let heard = Input::Heard { head_start: Duration::from_millis(500) };
-    assert_eq!(after(&[heard, HEARD]).turn(), Some(Turn { at: millis(1500), is_retry: false }));
+    assert_eq!(
+        after(&[heard, HEARD]).turn(),
+        Some(Turn { at: millis(1500), yields: true, is_retry: false })
+    );
     assert_eq!(after(&[HEARD, Input::Turn, HEARD]).state(), State::Dialling);
 }
 
@@ -30,15 +33,15 @@ fn a_retry_waits_for_a_heartbeat_and_for_its_pause_unless_it_is_hurried() {
     let mut connection = after(&[HEARD, Input::Turn, UNREACHABLE]);
     assert_eq!(connection.turn(), None);
     connection.apply(millis(1000), HEARD);
-    assert_eq!(connection.turn(), Some(Turn { at: millis(1050), is_retry: true }));
+    assert_eq!(connection.turn(), Some(Turn { at: millis(1050), yields: false, is_retry: true }));
     connection.apply(millis(1010), Input::Hurry);
-    assert_eq!(connection.turn(), Some(Turn { at: millis(1010), is_retry: true }));
+    assert_eq!(connection.turn(), Some(Turn { at: millis(1010), yields: false, is_retry: true }));
 }
 
 #[test]
 fn a_peer_that_restarts_begins_without_a_pause_and_one_that_leaves_is_not_dialled() {
     let restarted = after(&[UNREACHABLE, HEARD, Input::Restarted, HEARD]);
-    assert_eq!(restarted.turn(), Some(Turn { at: millis(1000), is_retry: false }));
+    assert_eq!(restarted.turn(), Some(Turn { at: millis(1000), yields: false, is_retry: false }));
     assert_eq!(after(&[HEARD, Input::Goodbye]).turn(), None);
 }
 
@@ -48,7 +51,7 @@ fn a_recheck_waits_for_its_time_and_for_a_heartbeat() {
     let mut connection = after(&[Input::Connected { is_watched: false, recheck }, HEARD]);
     assert_eq!(connection.turn(), None);
     connection.apply(millis(7000), HEARD);
-    assert_eq!(connection.turn(), Some(Turn { at: millis(6000), is_retry: false }));
+    assert_eq!(connection.turn(), Some(Turn { at: millis(6000), yields: false, is_retry: false }));
     connection.apply(millis(7000), Input::Turn);
     connection.apply(millis(7000), HEARD);
     assert!(connection.is_up() && connection.turn().is_none());
