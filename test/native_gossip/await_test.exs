@@ -53,7 +53,7 @@ defmodule NativeGossip.AwaitTest do
     assert {:error, {:cluster_incomplete, %{names_missing: true}}} =
              Beam.call(new, Await, :start_link, [[nodes: 1, timeout: 0, on_timeout: :fail]])
 
-    assert List.last(Lan.lines(new, :warning)) =~ ~r/names yet.* dead or frozen.* start fails/
+    assert List.last(Lan.lines(new, :warning)) =~ ~r/names yet.* dead, frozen.* start fails/
 
     Global.release(old)
     assert Beam.call(new, Await, :start_link, [[nodes: 1, timeout: 60_000]]) == :ignore
@@ -132,6 +132,8 @@ defmodule NativeGossip.AwaitTest do
           {[], ~r/option :nodes of .*: expected a number of other nodes.*got: nil/},
           {[nodes: ["b@h"]], ~r/got: \["b@h"\]/},
           {[nodes: 1, timeout: :infinity], ~r/milliseconds, got: :infinity/},
+          {[nodes: 0, timeout: 4_294_967_296], ~r/0 to 4294967295 milliseconds/},
+          {[nodes: 0, timeout: "10s"], ~r/milliseconds, got: "10s"/},
           {[nodse: 1], ~r/expected :topology, :nodes, :timeout, :on_timeout, got: :nodse/},
           {:all, ~r/expected a keyword list/}
         ] do
@@ -141,5 +143,12 @@ defmodule NativeGossip.AwaitTest do
         Await.child_spec([{:topology, :lan} | options])
       end
     end
+  end
+
+  test "options may be text" do
+    assert {:ok, _seen} = NativeGossip.await(:lan, nodes: "0", timeout: "4294967295")
+
+    assert {:error, _seen} =
+             NativeGossip.await(:lan, nodes: " 9\n", timeout: "0\n", on_timeout: "fail")
   end
 end

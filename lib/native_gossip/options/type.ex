@@ -74,7 +74,7 @@ defmodule NativeGossip.Options.Type do
   defp split(other), do: [other]
 
   defp from_text({:integer, _range}, text) do
-    if text =~ ~r/\A\d{1,9}\z/, do: String.to_integer(text), else: text
+    if text =~ ~r/\A\d{1,10}\z/, do: String.to_integer(text), else: text
   end
 
   defp from_text({:one_of, atoms}, text) do

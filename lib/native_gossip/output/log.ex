@@ -119,7 +119,7 @@ defmodule NativeGossip.Output.Log do
   end
 
   defp advice(%{names_missing: true} = fields) do
-    ", but `global` hasn't got their names yet. It probably waits for a node that is dead or frozen, " <>
+    ", but `global` hasn't got their names yet. It probably waits for a node that is dead, frozen or overloaded, " <>
       "and that they still list. " <>
       if(fields[:on_timeout] == :fail, do: "The start fails", else: "Starting anyway")
   end
