@@ -17,6 +17,7 @@ defmodule NativeGossip.DashboardPage do
 
   alias NativeGossip.ClusterMap
   alias NativeGossip.ClusterMap.{Html, Survey}
+  alias NativeGossip.Options.Enabled
 
   @timeout_ms 1_000
 
@@ -37,7 +38,7 @@ defmodule NativeGossip.DashboardPage do
   @spec render(%{:page => map, optional(atom) => term}) :: NativeGossip.Output.Html.t()
   def render(%{page: %{node: node}}) do
     case topologies(node) do
-      [] -> notice("#{node} runs no topology of native_gossip.")
+      [] -> notice("#{node} runs no topology of native_gossip.#{cause(node)}")
       names -> tag(:div, Enum.map(names, &topology(node, &1)))
     end
   catch
@@ -53,6 +54,11 @@ defmodule NativeGossip.DashboardPage do
         uniq: true do
       name
     end
+  end
+
+  defp cause(node) do
+    setting = :erpc.call(node, Application, :get_env, [:native_gossip, :enabled], @timeout_ms)
+    if Enabled.enabled?(setting), do: "", else: " #{Enabled.explanation()}."
   end
 
   defp topology(node, topology) do

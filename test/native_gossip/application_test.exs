@@ -40,6 +40,29 @@ defmodule NativeGossip.ApplicationTest do
     assert_raise ArgumentError, ~r/enabled: false/, fn -> Lan.status(beam) end
   end
 
+  test "with enabled: false, the doctor, the map and the dashboard name the setting", context do
+    [off, on] = for name <- ~w(a b), do: boot(context.epmd, name)
+    Beam.call(off, Application, :put_env, [:native_gossip, :enabled, false])
+    report = Lan.doctor(off, config: [port: context.port, multicast_if: "127.0.0.1"])
+    assert [finding] = report.findings
+    assert finding.seen =~ "enabled: false"
+    assert_raise ArgumentError, ~r/enabled: false/, fn -> Lan.doctor(off, topology: :lan) end
+
+    start_child(on, context.port)
+    true = Beam.call(on, Node, :connect, [off.name])
+    assert "#{Beam.call(on, NativeGossip, :map, [:lan])}" =~ ~r/enabled:\s+false/
+
+    {:safe, html} =
+      Beam.call(on, NativeGossip.DashboardPage, :render, [%{page: %{node: off.name}}])
+
+    assert IO.iodata_to_binary(html) =~ "enabled: false"
+
+    assert_raise Mix.Error, ~r/enabled: false/, fn ->
+      Beam.call(on, Code, :append_path, [Application.app_dir(:mix, "ebin")])
+      Beam.call(on, Mix.Tasks.NativeGossip.Map, :run, [["--node", "#{off.name}"]])
+    end
+  end
+
   test "enabled may be text, and a wrong value is named", %{epmd: epmd} do
     beam = boot(epmd, "a")
 

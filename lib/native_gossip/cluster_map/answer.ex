@@ -5,6 +5,7 @@ defmodule NativeGossip.ClusterMap.Answer do
   alias NativeGossip.{Peer, Status}
   alias NativeGossip.ClusterMap.Schema
   alias NativeGossip.Diagnosis.{Snapshot, Thresholds}
+  alias NativeGossip.Options.Enabled
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.Directory
 
@@ -32,6 +33,7 @@ defmodule NativeGossip.ClusterMap.Answer do
   @answer [
     version: :string,
     runs: :boolean,
+    disabled: :boolean,
     failure: :string,
     topologies: {:list, :string},
     connected: {:list, :string},
@@ -60,6 +62,7 @@ defmodule NativeGossip.ClusterMap.Answer do
     Schema.write({:record, @answer}, %{
       version: Application.spec(:native_gossip, :vsn),
       runs: statuses != [],
+      disabled: entries == [] and not Enabled.enabled?(),
       topologies: entries |> Enum.map(&Words.topology(&1.topology)) |> Enum.uniq(),
       connected: Node.list(),
       hidden: Node.list(:hidden),

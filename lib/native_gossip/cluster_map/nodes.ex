@@ -4,6 +4,7 @@ defmodule NativeGossip.ClusterMap.Nodes do
 
   alias NativeGossip.ClusterMap
   alias NativeGossip.ClusterMap.{Answer, Pairs, Survey}
+  alias NativeGossip.Options.Enabled
   alias NativeGossip.Output.Words
 
   # For this long, a node that went away without a goodbye stays in the picture.
@@ -52,6 +53,9 @@ defmodule NativeGossip.ClusterMap.Nodes do
     cond do
       answer.failure != nil ->
         %{node | status: :failed, reason: answer.failure}
+
+      answer.disabled ->
+        %{node | status: :no_topology, reason: Enabled.explanation()}
 
       not answer.runs ->
         %{node | status: :no_topology, reason: "it runs #{Words.list(answer.topologies)}"}

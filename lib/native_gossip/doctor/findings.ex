@@ -5,7 +5,7 @@ defmodule NativeGossip.Doctor.Findings do
   alias NativeGossip.{Finding, Probe}
   alias NativeGossip.Diagnosis.{Rules, Table, Thresholds}
   alias NativeGossip.Doctor.Examination
-  alias NativeGossip.Options.Address
+  alias NativeGossip.Options.{Address, Enabled}
 
   @of_connections [:not_connected | Table.codes(:connection)]
 
@@ -30,7 +30,16 @@ defmodule NativeGossip.Doctor.Findings do
     all = if alone?, do: Rules.add_alone(all, facts.status), else: all
     {notes, findings} = all |> Finding.sort() |> Enum.split_with(&note?(&1, alone?))
 
-    if facts.guessed?, do: {without_guesses(findings), notes}, else: {findings, notes}
+    cond do
+      facts.disabled? -> {[disabled() | Enum.reject(findings, &(&1.code in @need_config))], notes}
+      facts.guessed? -> {without_guesses(findings), notes}
+      true -> {findings, notes}
+    end
+  end
+
+  defp disabled do
+    finding = Finding.new(:no_topology, node: node(), reason: Enabled.explanation())
+    %{finding | fix: "Remove that setting if this node should join a cluster"}
   end
 
   # A doctor outside a node also hears the node on its own host. If it hears no other, that node is alone.

@@ -4,7 +4,7 @@ defmodule NativeGossip.Doctor.Plan do
 
   alias Cluster.Strategy.State
   alias NativeGossip.Options
-  alias NativeGossip.Options.{Arguments, Child}
+  alias NativeGossip.Options.{Arguments, Child, Enabled}
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Directory, Entry, Event}
 
@@ -136,6 +136,7 @@ defmodule NativeGossip.Doctor.Plan do
   end
 
   defp known(topologies) do
-    "Running or configured: #{Words.list(topologies, &inspect(&1.name))}"
+    known = "Running or configured: #{Words.list(topologies, &inspect(&1.name))}"
+    if Enabled.enabled?(), do: known, else: "#{known}. #{Enabled.explanation()}"
   end
 end

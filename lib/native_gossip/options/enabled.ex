@@ -6,9 +6,9 @@ defmodule NativeGossip.Options.Enabled do
   alias NativeGossip.Output.Log
 
   @doc "Like an option, the setting may be text. It is nil if it comes from a variable that isn't set."
-  @spec enabled?() :: boolean
-  def enabled? do
-    case Type.clean({:one_of, [true, false]}, Application.get_env(:native_gossip, :enabled)) do
+  @spec enabled?(setting :: term) :: boolean
+  def enabled?(setting \\ Application.get_env(:native_gossip, :enabled)) do
+    case Type.clean({:one_of, [true, false]}, setting) do
       nil ->
         true
 
