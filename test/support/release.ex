@@ -13,10 +13,10 @@ defmodule NativeGossip.Test.Release do
 
   @doc """
   Makes the release of this name in `folder`; returns it. `neighbour` has Erlang in it, and `bare` has not.
-  Its templates and overlays are those in `rel` in that folder, if there are any.
+  Its templates and overlays are those in `rel` in that folder, if there are any. `project` is the folder of another project.
   """
-  @spec make(Path.t(), String.t()) :: Path.t()
-  def make(folder, name \\ "neighbour") do
+  @spec make(Path.t(), String.t(), Path.t()) :: Path.t()
+  def make(folder, name \\ "neighbour", project \\ @project) do
     release = Path.join(folder, name)
 
     environment = [
@@ -28,7 +28,7 @@ defmodule NativeGossip.Test.Release do
 
     # All releases share one build, so they take turns.
     arguments = ["release", name, "--path", release]
-    make = fn -> run!("mix", arguments, cd: @project, env: environment) end
+    make = fn -> run!("mix", arguments, cd: project, env: environment) end
     :ok = :global.trans({__MODULE__, self()}, make, [node()])
     release
   end

@@ -16,9 +16,10 @@ defmodule NativeGossip.Cluster.Application.MnesiaTest do
     [one, _other] = beams = start_all(hosts)
 
     nodes = Enum.map(beams, & &1.name)
-    Beam.call_all(beams, :mnesia, :stop, [])
-    :ok = Beam.call(one, :mnesia, :create_schema, [nodes])
-    Beam.call_all(beams, :mnesia, :start, [])
+    Mesh.await(beams)
+
+    {:ok, _} =
+      Beam.call(one, Code, :eval_string, [Manual.block(@page, "once, in bin/my_app remote")])
 
     for {table, copies} <- [disc: :disc_copies, ram: :ram_copies],
         do: {:atomic, :ok} = Beam.call(one, :mnesia, :create_table, [table, [{copies, nodes}]])
