@@ -45,6 +45,13 @@ defmodule NativeGossip.FindingTest do
     for {name, fields} <- events, do: refute(sentence(name, fields) =~ ~r/[{}]|  |: nil\b/)
   end
 
+  test "advice that changes a shared setting names the safe way or the cost" do
+    changes = ~r/start all nodes|gen\.secret|trim|resolve: true|own cookie/i
+    risky = for {_code, _level, _seen, fix} <- Table.rows(:all), fix =~ changes, do: fix
+    assert risky != []
+    for fix <- risky, do: assert(fix =~ "split")
+  end
+
   test "every warning about a state is a finding" do
     warnings = Enum.filter(Events.names(), &(Events.level(&1, %{}) == :warning))
     assert :mnesia_apart in warnings

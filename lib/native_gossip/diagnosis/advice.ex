@@ -7,6 +7,8 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   @no_way [:host_unreachable, :epmd_refused, :epmd_filtered, :port_filtered, :name_elsewhere]
 
+  @shared_options [:port, :multicast_addr, :broadcast_only]
+
   @doc "The most specific advice that there is."
   @spec fix(code :: atom, facts :: map, os :: atom) :: String.t()
   def fix(code, facts, os) do
@@ -26,17 +28,21 @@ defmodule NativeGossip.Diagnosis.Advice do
     "To turn discovery off, use `config :native_gossip, enabled: false`"
   end
 
+  defp by_facts(:unknown_option, %{suggestion: option}) when option in @shared_options do
+    "Did you mean #{inspect(option)}? #{Table.splits()}"
+  end
+
   defp by_facts(:unknown_option, %{suggestion: option}) when option != nil do
     "Did you mean #{inspect(option)}?"
   end
 
   defp by_facts(code, %{host_family: :inet6}) when code in [:no_interface, :loopback_only] do
     "This host only has IPv6 addresses. Set an IPv6 group, as in multicast_addr: \"ff02::4747\", " <>
-      "and start all nodes with -proto_dist inet6_tcp"
+      "and start all nodes with -proto_dist inet6_tcp. #{Table.splits()}"
   end
 
   defp by_facts(:no_interface, %{host_family: :inet}) do
-    "This host only has IPv4 addresses. Turn IPv6 on, or leave out the option multicast_addr"
+    "This host only has IPv4 addresses. Turn IPv6 on, or leave out the option multicast_addr. #{Table.splits()}"
   end
 
   defp by_facts(code, %{expected: true}) when code in [:send_by, :no_echo] do
@@ -44,7 +50,7 @@ defmodule NativeGossip.Diagnosis.Advice do
   end
 
   defp by_facts(:seed_unresolved, %{reason: :other_family}) do
-    "Seeds must be of the same family as multicast_addr. For IPv6, set a group such as \"ff02::4747\""
+    "Seeds must be of the same family as multicast_addr. For IPv6, set a group such as \"ff02::4747\". #{Table.splits()}"
   end
 
   defp by_facts(:seed_unresolved, %{expected: true}) do
@@ -52,16 +58,16 @@ defmodule NativeGossip.Diagnosis.Advice do
   end
 
   defp by_facts(:family, %{family: :inet6}) do
-    "Give its host an IPv6 address that isn't link-local, or start all nodes without -proto_dist inet6_tcp"
+    "Give its host an IPv6 address that isn't link-local, or start all nodes without -proto_dist inet6_tcp. #{Table.splits()}"
   end
 
   defp by_facts(:family, %{link_local_only?: true}) do
-    "Give its host an address that isn't link-local. For IPv6, start all nodes with -proto_dist inet6_tcp"
+    "Give its host an address that isn't link-local. For IPv6, start all nodes with -proto_dist inet6_tcp. #{Table.splits()}"
   end
 
   defp by_facts(code, %{family: :inet, ipv6?: true}) when code in @no_way do
     "Its heartbeats arrive over IPv6. If the hosts only reach each other that way, start all nodes with " <>
-      "-proto_dist inet6_tcp. Otherwise check the IPv4 route and the firewalls"
+      "-proto_dist inet6_tcp. #{Table.splits()}. Otherwise check the IPv4 route and the firewalls"
   end
 
   defp by_facts(:host_unreachable, %{heard?: true, on_link?: true, reason: :ehostunreach}) do
@@ -82,7 +88,8 @@ defmodule NativeGossip.Diagnosis.Advice do
   end
 
   defp by_facts(:unstable, %{said: :net_tick_timeout}) do
-    "Give all nodes the same net_ticktime. If they have it, the path may drop large packets, since heartbeats pass: " <>
+    "Check that all nodes have the same net_ticktime, and correct only those that differ. " <>
+      "Otherwise the path may drop large packets, since heartbeats pass: " <>
       "compare the MTUs along it"
   end
 
@@ -105,7 +112,7 @@ defmodule NativeGossip.Diagnosis.Advice do
   end
 
   defp by_facts(:alone, %{broadcasts_refused?: true}) do
-    "Broadcasts with this cluster's label were refused. If their sender belongs to this cluster, give both nodes " <>
+    "Broadcasts with this cluster's label were refused. If their sender belongs to this cluster, give this node " <>
       "the same multicast_addr and broadcast_fallback, and check that multicast_if has their network"
   end
 
@@ -126,14 +133,14 @@ defmodule NativeGossip.Diagnosis.Advice do
        when code in [:name_unresolved, :name_elsewhere] and source != nil do
     if Address.local?(source) do
       "It runs on this host. If all nodes do, use localhost in their names, as in --sname a@localhost. " <>
-        "Otherwise make this host's name resolve to its address, or set resolve: true with a secret"
+        "Otherwise make this host's name resolve to its address, or set resolve: true with a secret. #{Table.in_rounds()}"
     else
       Table.fix(code)
     end
   end
 
   defp by_facts(code, %{fixed_port?: true}) when code in [:other_node, :port_refused] do
-    "Give all nodes the same -erl_epmd_port and each its own address, then check the firewalls"
+    "Check that all nodes have the same -erl_epmd_port and each its own address, then check the firewalls"
   end
 
   defp by_facts(:port_refused, %{ipv6?: true}) do
@@ -150,7 +157,7 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   # EADDRINUSE
   defp by_os(:socket, os, errno) when {os, errno} in [linux: 98, darwin: 48, freebsd: 48] do
-    "Stop the program that holds the port, or choose another port on all nodes"
+    "Stop the program that holds the port, or choose another port on all nodes. #{Table.splits()}"
   end
 
   # EADDRNOTAVAIL

@@ -8,6 +8,10 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @overload "If nodes are short of CPU, give them more, or raise net_setuptime"
 
+  # Users follow advice node by node, in a cluster that runs. So it names the safe way or the cost.
+  @splits "A rolling change of this splits a running cluster"
+  @in_rounds "To add or change a secret without a split, take the rounds in the manual's page \"Operations\""
+
   @host [
     {:not_alive, :warning, "this node has no name, so it sends no heartbeats and can't connect",
      "Start it with --name or --sname. In a release, set RELEASE_DISTRIBUTION=sname, or remove that variable"},
@@ -66,7 +70,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:name, :warning, "heartbeats from {source} contain an invalid node name",
      "Check the sender. A stock node without a name sends nonode@nohost"},
     {:cluster, :info, "heartbeats from {source} have another cluster label",
-     "If the sender belongs to this cluster, give both nodes the same cluster option, or none"},
+     "If the sender belongs to this cluster, give both nodes the same cluster option, or none. Change the node that is left out"},
     {:filtered, :info,
      "heartbeats from {source} have a node name that the option allow doesn't match",
      "If the sender belongs to this cluster, add a pattern for it"},
@@ -80,7 +84,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "Node names look like app@10.0.0.5 or app@host"},
     {:own_name, :warning, "it has the same name as this node", "Rename one of them"},
     {:name_form, :warning, "this node uses {domain}, and {host} isn't such a name",
-     "Start all nodes with --sname, or all with --name and a full host name or an address (#{@by_address})"},
+     "Start all nodes with --sname, or all with --name and a full host name or an address (#{@by_address}). #{@splits}"},
     {:not_allowed_here, :warning, "it isn't on this node's :net_kernel.allow/1 list",
      "Pass it to :net_kernel.allow/1 on this node"},
     {:net_kernel_busy, :warning, "this node's net_kernel didn't answer within {timeout_ms}",
@@ -89,16 +93,17 @@ defmodule NativeGossip.Diagnosis.Table do
      "the topology's connect or list_nodes function crashed: {reason}",
      "Correct the option, or leave it out to use the default"},
     {:name_unresolved, :warning, "this host can't resolve {host}: {reason}",
-     "Give all nodes a secret and the option resolve: true, or add the host to the DNS or to /etc/hosts"},
+     "Give all nodes a secret and the option resolve: true, or add the host to the DNS or to /etc/hosts. #{@in_rounds}"},
     {:family, :warning,
      "this node dials over {family}, and {host} has no such address that it can use",
-     "Start all nodes with -proto_dist inet6_tcp, or with inet6_tls for TLS"},
+     "Start all nodes with -proto_dist inet6_tcp, or with inet6_tls for TLS. #{@splits}"},
     {:name_loopback, :warning,
      "its heartbeats come from {heard_from}, but its name leads to the loopback, and {obstacle}",
-     "Correct /etc/hosts on this host, set resolve: true with a secret, or name the node by an address that other hosts can reach (#{@by_address})"},
+     "Correct /etc/hosts on this host, set resolve: true with a secret, or name the node by an address that other hosts can reach (#{@by_address}). " <>
+       "A rolling change of the secret or the kind of name splits a running cluster"},
     {:name_elsewhere, :warning,
      "its heartbeats come from {heard_from}, but its name leads to {address}, and {obstacle}",
-     "If these are two different hosts, correct the node's name, the DNS or /etc/hosts, or set resolve: true with a secret"},
+     "If these are two different hosts, correct the node's name, the DNS or /etc/hosts, or set resolve: true with a secret. #{@in_rounds}"},
     {:host_unreachable, :warning, "a TCP connection to {address} fails: {reason}",
      "Check that the host is up, then the route, the firewalls and this node's inet_dist_connect_options"},
     {:epmd_refused, :warning, "epmd's port {epmd} refuses connections",
@@ -110,7 +115,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "epmd at {epmd} accepted the connection, but didn't answer within {timeout_ms}",
      "Run `epmd -names` on that host. If it hangs too, restart epmd: nodes register again by themselves"},
     {:epmd_foreign, :warning, "{epmd} answers, but not like epmd",
-     "Find out which program listens there, and use the same ERL_EPMD_PORT on all nodes"},
+     "Find out which program listens there, and whether that node has another ERL_EPMD_PORT than the rest"},
     {:epmd_module, :warning,
      "{epmd_module}, which replaces epmd here, doesn't know the node's port: {reason}",
      "Check what that module knows about the node"},
@@ -128,9 +133,9 @@ defmodule NativeGossip.Diagnosis.Table do
     {:closed, :warning, "{endpoint} closed the connection at the start of the handshake",
      "Read the other node's log. #{@overload}"},
     {:tls_there, :warning, "it uses TLS, and this node doesn't",
-     "Start all nodes with -proto_dist inet_tls, or none"},
+     "Start all nodes with -proto_dist inet_tls, or none. #{@splits}"},
     {:tls_here, :warning, "this node uses TLS, and the other one doesn't",
-     "Start all nodes with -proto_dist inet_tls, or none"},
+     "Start all nodes with -proto_dist inet_tls, or none. #{@splits}"},
     {:tls_both, :warning, "the TLS handshake failed: {reason}",
      "Compare the PEM files or certificates of both nodes, then their clocks and their -ssl_dist_optfile"},
     {:not_a_node, :warning, "{endpoint} answers, but not like an Erlang node",
@@ -140,7 +145,8 @@ defmodule NativeGossip.Diagnosis.Table do
     {:old_release, :warning, "its Erlang/OTP release is too old for this node",
      "Upgrade it: OTP 26 and later only connect to OTP 24 and later"},
     {:not_allowed, :warning, "it refuses this node",
-     "Pass this node to :net_kernel.allow/1 there. If it has no such list, this node's OTP is too old for it"},
+     "If it already calls :net_kernel.allow/1, add this node there: a first call would shut out all others. " <>
+       "Otherwise this node's OTP is too old for it"},
     {:cookie, :warning, "the nodes have different cookies", "Give both nodes the same cookie"},
     {:kept_apart, :warning, "`global` cuts connections because {pair} can't reach each other",
      "Read the status of those two. If it names no obstacle, check that neither has dist_auto_connect set, " <>
@@ -150,7 +156,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "Look for calls to Node.disconnect/1, for example in another libcluster strategy. " <>
        "If Logger hides warnings, it may still be `global`"},
     {:unstable, :warning, "it keeps ending",
-     "Give all nodes the same net_ticktime. Then read the other node's log, and look for crashes and for firewalls that drop idle connections. " <>
+     "Check that all nodes have the same net_ticktime, and correct only those that differ. Then read the other node's log, and look for crashes and for firewalls that drop idle connections. " <>
        @overload},
     {:timed_out, :warning,
      "Erlang gave up after {timeout_ms}, although {endpoint} answers a probe",
@@ -161,7 +167,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:probe_failed, :warning, "the probe itself failed: {reason}",
      "Please report this, unless the reason says what to do"},
     {:reachable, :info, "{node} answers at {endpoint}. The cookie wasn't tried",
-     "Connect with Node.connect/1"},
+     "If it belongs to this cluster, connect with Node.connect/1"},
     {:connected, :info, "{node} is connected", "Nothing to do"}
   ]
 
@@ -170,7 +176,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "Check whether it is suspended, overloaded or cut off"},
     {:failed, :warning, "{node} couldn't report its peers: {reason}", "Read its log"},
     {:name_forms, :warning, "some nodes have long names ({long}), others short ones ({short})",
-     "Start all nodes with --name, or all with --sname"},
+     "Start all nodes with --name, or all with --sname. #{@splits}"},
     {:not_connected, :warning, "unable to connect to {node}, although its heartbeats arrive",
      "If this lasts, NativeGossip.Doctor.run/0 looks for the cause. #{@overload}"},
     {:hears_nobody, :warning, "{node} doesn't hear any other node",
@@ -188,7 +194,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:multicast_lost, :warning, "{host} receives unicast, but not packets sent to {target}",
      "Check the firewalls and the switch (IGMP snooping needs a querier), or use seeds"},
     {:unicast_lost, :warning, "{host} receives packets sent to {target}, but not unicast",
-     "If that host runs macOS or BSD, stop its nodes and test again: they take the unicast from the doctor. " <>
+     "If that host runs macOS or BSD, its nodes take the unicast from the doctor, so test again when none runs there. " <>
        "Otherwise, if you use seeds, let UDP to this port through the firewalls"},
     {:to_unanswered, :warning, "no doctor answers at {host}: {reason}",
      "Run one there with answer: true (in Mix, --answer). If it is running, check the address and the firewalls"},
@@ -200,8 +206,8 @@ defmodule NativeGossip.Diagnosis.Table do
      "#{@overload}. Otherwise look for a function that hangs while it resolves a name conflict, and restart its node"},
     {:mnesia_apart, :warning,
      "{node} is connected and in this node's Mnesia schema, but Mnesia doesn't run on both together",
-     "Start Mnesia after NativeGossip.Await, as the manual's page \"In your application\" shows, and restart the node " <>
-       "that started last. After a netsplit, back up both sides first, because one loses its changes"},
+     "Their copies of a table may differ, and a restart can lose rows or hide the difference. Back up each node before any restart, " <>
+       "then read \"Recovery from Communication Failure\" in Mnesia's User's Guide"},
     {:not_asked, :warning, "{asker} isn't connected to {others}, although other nodes see them",
      "Draw the map from one of those nodes too"},
     {:fault, :warning, "{text}", "Read that node's log"},
@@ -211,7 +217,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:stock_or_none, :info, "{node} doesn't have native_gossip, so its peers are unknown",
      "Nothing to do if it runs the stock strategy"},
     {:no_topology, :info, "{node} doesn't run this topology ({reason})",
-     "If it should, compare the topology names"},
+     "If it should, compare the topology names, and check the setting enabled"},
     {:gone, :info, "{others} went away{since}", "Nothing to do if that was planned"},
     {:config_unknown, :warning,
      "the doctor doesn't know the nodes' config, and can't judge them without it",
@@ -249,26 +255,27 @@ defmodule NativeGossip.Diagnosis.Table do
      "topology {other} on this node has the same group, port and secret", "Remove one of them"},
     {:local_only, :warning,
      "there is no secret, so no nodes on other hosts or in other containers are found",
-     "Give all nodes the same secret. If the loopback is enough, set multicast_if: \"127.0.0.1\""},
+     "Give all nodes the same secret, and restart those on one host together. If the loopback is enough, set multicast_if: \"127.0.0.1\""},
     {:no_seeds, :info,
      "this node runs on Kubernetes without seeds, so it may only find the pods on its own host",
      "Set the option seeds to the name of a headless service"},
     {:no_introductions, :info,
      "with {flag}, Erlang doesn't connect the nodes that only hear a common seed",
-     "Unless the seeds lead to all hosts, list them all, or remove that flag"},
+     "Unless the seeds lead to all hosts, list them all"},
     {:secret_nil, :warning, "secret is nil, so heartbeats are plain",
-     "Read it with System.fetch_env!/1, or remove the option if you want plain heartbeats"},
+     "Read it with System.fetch_env!/1, or remove the option if you want plain heartbeats. #{@in_rounds}"},
     {:secret_padded, :warning,
      "a secret starts or ends with whitespace, which counts as part of it",
-     "If it comes from a file, apply String.trim/1 on all nodes"},
+     "That is harmless if all nodes have the same. Trimming it changes the secret. #{@in_rounds}"},
     {:secret_several_lines, :warning, "a secret has several lines",
-     "Check that its variable or file doesn't contain other output of a command"},
+     "Check that its variable or file doesn't contain other output of a command. #{@in_rounds}"},
     {:secret_documented, :warning, "a secret comes from a published example",
-     "Generate one with `mix native_gossip.gen.secret`"},
+     "Generate one with `mix native_gossip.gen.secret`. #{@in_rounds}"},
     {:secret_short, :warning, "a secret is shorter than 16 bytes, so it can be guessed offline",
-     "Generate one with `mix native_gossip.gen.secret`"},
+     "Generate one with `mix native_gossip.gen.secret`. #{@in_rounds}"},
     {:cookie_weak, :warning, "the cookie looks generated by Erlang, which makes it easy to crack",
-     "Set your own on all nodes (`openssl rand -hex 32`), or set authentication: :required"}
+     "Set authentication: :required once all nodes sign their heartbeats, or set your own cookie (`openssl rand -hex 32`). " <>
+       "A rolling change of the cookie splits a running cluster"}
   ]
 
   @type group :: :host | :packets | :connection | :network | :config | :options
@@ -298,6 +305,14 @@ defmodule NativeGossip.Diagnosis.Table do
   @doc "What to do in general. `Advice` knows better for some facts."
   @spec fix(code :: atom) :: String.t()
   def fix(code), do: elem(row(code), 3)
+
+  @doc "The cost of changing a setting that all nodes must share."
+  @spec splits() :: String.t()
+  def splits, do: @splits
+
+  @doc "The safe way to a new secret."
+  @spec in_rounds() :: String.t()
+  def in_rounds, do: @in_rounds
 
   defp row(code), do: List.keyfind!(rows(:all), code, 0)
 

@@ -32,7 +32,9 @@ defmodule NativeGossip.Options.Rules do
   defp missing_secret(_options), do: []
 
   defp needs_secret(name, given) do
-    {name, "a secret as well: set option secret, or leave #{name} out", given}
+    {name,
+     "a secret as well: set option secret, or leave #{name} out (a running cluster needs the manual's rounds to add a secret)",
+     given}
   end
 
   # IPv6 has no broadcast.

@@ -25,6 +25,17 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     |> restart_all(hosts, [@child])
   end
 
+  test "a rollout to another port and group keeps the cluster whole", %{hosts: hosts} do
+    moved =
+      {NativeGossip,
+       topology: :new, cluster: "app", secret: @secret, port: 4000, multicast_addr: "233.252.1.33"}
+
+    hosts
+    |> start_all([@child])
+    |> restart_all(hosts, [@child, moved])
+    |> restart_all(hosts, [moved])
+  end
+
   test "a rollout from DNS to the child keeps the cluster whole", %{hosts: hosts} do
     hosts
     |> start_all([@by_dns])
