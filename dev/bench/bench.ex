@@ -54,25 +54,36 @@ defmodule NativeGossip.Bench do
           | {:run, [{module, Benchmark.arguments()}], write? :: boolean}
           | {:wrong, String.t()}
   def parse(argv) do
-    {flags, words} = Enum.split_with(argv, &String.starts_with?(&1, "-"))
+    switches = [help: :boolean, write: :boolean] ++ switches(argv)
+    {flags, words, unknown} = OptionParser.parse(argv, strict: switches, aliases: [h: :help])
+    {write?, flags} = Keyword.pop(flags, :write, false)
 
     cond do
-      Enum.any?(flags, &(&1 in ["-h", "--help"])) -> :help
-      unknown = Enum.find(flags, &(&1 != "--write")) -> {:wrong, "what is #{unknown}?"}
+      flags[:help] -> :help
+      unknown != [] -> {:wrong, "what is #{elem(hd(unknown), 0)}?"}
       words == ["plots"] -> :plots
-      true -> parse_words(words, flags != [])
+      true -> parse_words(words, flags, write?)
     end
   end
 
-  defp parse_words([], write?) do
+  defp switches(argv) do
+    for module <- all(),
+        module.about().name in argv,
+        switch <- own_switches(module.about()),
+        do: switch
+  end
+
+  defp own_switches(about), do: Map.get(about, :switches, [])
+
+  defp parse_words([], _flags, write?) do
     {:run, for(module <- all(), do: {module, defaults(module)}), write?}
   end
 
-  defp parse_words([name | words], write?) do
+  defp parse_words([name | words], flags, write?) do
     with {:ok, module} <- find(name),
          {:ok, numbers} <- numbers(words),
          {:ok, arguments} <- arguments(module.about(), numbers) do
-      {:run, [{module, arguments}], write?}
+      {:run, [{module, Enum.into(flags, arguments)}], write?}
     end
   end
 
@@ -141,7 +152,14 @@ defmodule NativeGossip.Bench do
   def command(about, arguments) do
     numbers = for {key, _} <- about.arguments, do: arguments |> Map.fetch!(key) |> List.wrap()
     path = if Benchmark.stock?(), do: ["LIBCLUSTER_PATH=../libcluster"], else: []
-    Enum.join(path ++ ["bin/bench", about.name | List.flatten(numbers)], " ")
+
+    flags =
+      arguments
+      |> Map.take(Keyword.keys(own_switches(about)))
+      |> Enum.sort()
+      |> OptionParser.to_argv()
+
+    Enum.join(path ++ ["bin/bench", about.name] ++ flags ++ List.flatten(numbers), " ")
   end
 
   defp build(examples) do

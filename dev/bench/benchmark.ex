@@ -8,17 +8,18 @@ defmodule NativeGossip.Bench.Benchmark do
   An argument is a positive integer. One whose default is a list takes all numbers that are left.
 
   `examples` are the programs in `native/*/examples` that it needs. One that needs `root` is left out
-  without it.
+  without it. `switches` are as for `OptionParser`, and are among the arguments if they were given.
   """
   @type about :: %{
           :name => String.t(),
           :text => String.t(),
           :arguments => [{atom, pos_integer | [pos_integer]}],
           :examples => [String.t()],
+          optional(:switches) => keyword,
           optional(:root) => true
         }
 
-  @type arguments :: %{atom => pos_integer | [pos_integer]}
+  @type arguments :: %{atom => boolean | pos_integer | [pos_integer]}
 
   @doc "What it is called, what it measures in one sentence, and its arguments with their defaults."
   @callback about :: about

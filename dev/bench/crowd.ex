@@ -18,11 +18,11 @@ defmodule NativeGossip.Bench.Crowd do
   @spec room?(pos_integer) :: boolean
   def room?(count), do: count * @beam_bytes < OsProcess.memory_available()
 
-  @doc "Starts one on each host."
-  @spec boot([Network.Host.t()]) :: [Beam.t()]
-  def boot(hosts) do
+  @doc "Starts one on each host, with these further arguments of `erl`."
+  @spec boot([Network.Host.t()], [String.t()]) :: [Beam.t()]
+  def boot(hosts, arguments) do
     hosts
-    |> Stream.map(&Lan.beam(&1, args: @arguments))
+    |> Stream.map(&Lan.beam(&1, args: @arguments ++ arguments))
     |> Task.async_stream(&load/1, timeout: :infinity)
     |> Enum.map(fn {:ok, beam} -> beam end)
   end

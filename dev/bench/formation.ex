@@ -1,22 +1,21 @@
 defmodule NativeGossip.Bench.Formation do
   @moduledoc """
-  What `bin/bench formation` measures: how long nodes that begin together take to be a full mesh.
+  What `bin/bench formation` measures: how long nodes that start together take until all are connected, and `global` has
+  exchanged their names. It compares the README's child with the stock strategy.
 
-  Each node has a network namespace and an epmd of its own, all code loaded and one scheduler. All begin at one
-  moment; the nodes themselves note when they find each other, and nothing is polled meanwhile. The last
-  of these notes is the time of the full mesh. They have Erlang's default settings, and are started
-  afresh for each run, because `global` remembers the last one.
+  Each node has a network namespace and an epmd of its own, all code loaded and one scheduler. They have Erlang's default
+  settings, and are started afresh for each run, because `global` remembers the last one. A CPU limit applies once they have booted.
 
   The strategies take turns, so that what else the machine does falls on both.
   """
   @behaviour NativeGossip.Bench.Benchmark
 
-  alias NativeGossip.Bench.{Benchmark, Crowd, Member, Table}
-  alias NativeGossip.Dev.{Beam, Encounters, Lan, Mesh, Network}
+  alias NativeGossip.Bench.{Benchmark, CpuLimit, Crowd, Member, Table}
+  alias NativeGossip.Dev.{Beam, Encounters, Lan, Network, Tls}
 
   @secret "of a benchmark, and of nothing else"
   @runs 3
-  @within_ms 120_000
+  @within_ms 60_000
 
   # The moment to begin: each node has to be told of it before.
   @notice_ms 500
@@ -26,7 +25,10 @@ defmodule NativeGossip.Bench.Formation do
   def about do
     %{
       name: "formation",
-      text: "the time until nodes that start together are fully connected (needs root)",
+      text:
+        "the time until nodes that start together have each other's global names (needs root). " <>
+          "--tls encrypts, and --cpu 50 gives each node 50 thousandths of a core",
+      switches: [tls: :boolean, cpu: :integer],
       arguments: [nodes: [10, 30]],
       examples: [],
       root: true
@@ -34,16 +36,22 @@ defmodule NativeGossip.Bench.Formation do
   end
 
   @impl true
-  def run(%{nodes: sizes}) do
+  def run(%{nodes: sizes} = arguments) do
     {:ok, network} = Network.start()
     hosts = Enum.map(1..Enum.max(sizes), &Lan.host(network, &1))
-    rows = sizes |> Enum.map(&measure(&1, ways(), hosts)) |> Enum.sort_by(& &1.nodes)
 
     %Table{
-      name: "formation",
-      title: "Full mesh in ms after a start together, median of #{@runs} runs (all runs)",
-      columns: [nodes: "nodes", ours: "this strategy", stock: "stock strategy"],
-      rows: rows,
+      name: if(arguments[:tls] || arguments[:cpu], do: "formation_slow", else: "formation"),
+      title:
+        "Time in ms until global has all names (#{@within_ms}: not by then), median of #{@runs} runs (all runs)",
+      columns: [
+        nodes: "nodes",
+        ours: "the child",
+        ours_cuts: "its cuts",
+        stock: "stock strategy",
+        stock_cuts: "its cuts"
+      ],
+      rows: for(size <- Enum.sort(sizes), do: measure(Enum.take(hosts, size), arguments)),
       note:
         unless(Benchmark.stock?(),
           do: "The stock strategy is measured where LIBCLUSTER_PATH is set."
@@ -51,41 +59,66 @@ defmodule NativeGossip.Bench.Formation do
     }
   end
 
-  defp ways do
-    config = [secret: @secret]
-    stock = if Benchmark.stock?(), do: [stock: Cluster.Strategy.Gossip], else: []
+  defp sides, do: if(Benchmark.stock?(), do: [:ours, :stock], else: [:ours])
 
-    for {key, strategy} <- [ours: NativeGossip.Strategy] ++ stock,
-        do: {key, [lan: [strategy: strategy, config: config]]}
+  defp child(:ours), do: {NativeGossip, cluster: "bench", secret: @secret}
+
+  defp child(:stock) do
+    {Cluster.Supervisor, [[lan: [strategy: Lan.stock(), config: [secret: @secret]]]]}
   end
 
-  defp measure(count, ways, hosts) do
-    if Crowd.room?(count) do
-      times =
-        for run <- 1..@runs, {key, topologies} <- ways do
-          Benchmark.progress("#{count} nodes, run #{run}, #{key}")
-          {key, form(Crowd.boot(Enum.take(hosts, count)), topologies)}
-        end
+  defp measure(hosts, arguments) do
+    count = length(hosts)
 
-      times
+    if Crowd.room?(count) do
+      for(
+        run <- 1..@runs,
+        side <- sides(),
+        cell <- run_once(run, side, hosts, arguments),
+        do: cell
+      )
       |> Enum.group_by(&elem(&1, 0), &elem(&1, 1))
-      |> Map.new(fn {key, times} -> {key, %{runs: times}} end)
-      |> Map.put(:nodes, count)
+      |> Enum.into(%{nodes: count}, fn {column, runs} -> {column, %{runs: runs}} end)
     else
-      Map.new(ways, fn {key, _} -> {key, "too little memory"} end) |> Map.put(:nodes, count)
+      Enum.into(sides(), %{nodes: count}, &{&1, "too little memory"})
     end
   end
 
-  defp form(beams, topologies) do
-    at = Encounters.now() + @notice_ms + @notice_per_node_ms * length(beams)
-    _ = all(beams, Member, :begin, [topologies, at])
-    _ = all(beams, Encounters, :fetch, [length(beams) - 2])
-    %{} = Mesh.await(beams, within: @within_ms)
-    whole_at = beams |> all(Encounters, :changed_at, []) |> Enum.max()
+  defp run_once(run, side, hosts, arguments) do
+    Benchmark.progress("#{length(hosts)} nodes, run #{run}, #{side}")
+    flags = if side == :ours, do: Lan.resolve_flag(), else: []
+    beams = if arguments[:tls], do: boot_with_tls(hosts, flags), else: Crowd.boot(hosts, flags)
+
+    ms =
+      CpuLimit.during(Enum.map(beams, & &1.os_pid), arguments[:cpu], fn -> form(beams, side) end)
+
+    losses = Enum.concat(all(beams, Encounters, :lost, []))
     _ = beams |> Enum.map(&Task.async(Beam, :stop, [&1])) |> Task.await_many(:infinity)
-    whole_at - at
+    [{side, ms}, {:"#{side}_cuts", div(length(losses), 2)}]
+  end
+
+  defp boot_with_tls(hosts, flags) do
+    beams = Crowd.boot(hosts, flags ++ Tls.arguments(Mix.Project.build_path()))
+    _ = all(beams, Member, :load, [[:asn1, :public_key, :ssl]])
+    beams
+  end
+
+  defp form(beams, side) do
+    at = Encounters.now() + @notice_ms + @notice_per_node_ms * length(beams)
+    _ = all(beams, Member, :begin, [[child(side)], at])
+    await_names(beams, at + @within_ms) - at
+  end
+
+  # A node that was done may have lost a peer while the others went on.
+  defp await_names(beams, deadline) do
+    peers = length(beams) - 1
+    done_at = Enum.max(all(beams, Member, :await_names, [peers, deadline]))
+
+    if done_at == deadline or Enum.all?(all(beams, Member, :has_names?, [peers])),
+      do: done_at,
+      else: await_names(beams, deadline)
   end
 
   defp all(beams, module, function, arguments),
-    do: Beam.call_all(beams, module, function, arguments, @within_ms)
+    do: Beam.call_all(beams, module, function, arguments, 3 * @within_ms)
 end

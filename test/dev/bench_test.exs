@@ -57,6 +57,13 @@ defmodule NativeGossip.Dev.BenchTest do
              Bench.parse(~w(formation 5 6 7))
   end
 
+  test "a benchmark's own flags are among its arguments, and in its command" do
+    assert {:run, [{_, arguments}], false} = Bench.parse(~w(formation --tls --cpu 50 30))
+    assert arguments == %{nodes: [30], tls: true, cpu: 50}
+    assert Bench.command(Bench.Formation.about(), arguments) =~ "formation --cpu 50 --tls 30"
+    assert Bench.parse(~w(idle --tls)) == {:wrong, "what is --tls?"}
+  end
+
   test "an unknown argument is named, and nothing runs" do
     for {argv, what} <- [
           {["nothing"], "what is nothing?"},

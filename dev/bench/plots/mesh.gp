@@ -1,5 +1,5 @@
 # Time to a full mesh over the size of a cluster: of `bin/bench --write formation`.
-set title "Time until nodes that start together are all connected"
+set title "Time until nodes that start together have all global names"
 set xlabel "nodes, all on one machine" textcolor "#333333"
 set ylabel "time (log scale)" textcolor "#333333"
 set logscale xy
