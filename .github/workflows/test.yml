@@ -25,6 +25,7 @@ jobs:
         with:
           otp: ${{ matrix.otp }}
           elixir: ${{ matrix.elixir }}
+      - run: mix format --check-formatted
       # Root makes network namespaces for its clusters.
       - run: sudo --preserve-env=HOME,CI env "PATH=$PATH" bin/test
 
@@ -33,7 +34,7 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v7
-      # The oldest versions, since formatters differ.
+      # The oldest versions, since each Dialyzer has other warnings.
       - uses: ./.github/actions/setup
         with:
           otp: "25"

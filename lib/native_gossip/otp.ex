@@ -288,7 +288,7 @@ defmodule NativeGossip.Otp do
   ## Fallbacks
 
   @doc "The result of a function, or the fallback if it raises, exits or throws."
-  @spec or_else(fallback, (() -> result)) :: fallback | result when fallback: term, result: term
+  @spec or_else(fallback, (... -> result)) :: fallback | result when fallback: term, result: term
   def or_else(fallback, function) do
     function.()
   catch

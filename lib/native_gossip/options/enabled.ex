@@ -26,7 +26,7 @@ defmodule NativeGossip.Options.Enabled do
   def explanation, do: "Discovery is turned off by `config :native_gossip, enabled: false`"
 
   @doc "Calls `start`, or logs why it doesn't."
-  @spec start_or_ignore(topology :: term, (() -> result)) :: result | :ignore when result: term
+  @spec start_or_ignore(topology :: term, (... -> result)) :: result | :ignore when result: term
   def start_or_ignore(topology, start) do
     if enabled?() do
       start.()

@@ -8,9 +8,13 @@ defmodule NativeGossip.Project.Package.ContentsTest do
   defp package(arguments, env \\ []),
     do: System.cmd(Path.expand("bin/package"), arguments, env: env, stderr_to_stdout: true)
 
-  defp files(path),
-    do:
-      if(File.dir?(path), do: Enum.flat_map(File.ls!(path), &files("#{path}/#{&1}")), else: [path])
+  defp files(path) do
+    if File.dir?(path) do
+      Enum.flat_map(File.ls!(path), &files("#{path}/#{&1}"))
+    else
+      [path]
+    end
+  end
 
   test "for this machine, it needs only cargo and has the files that Hex would take", %{
     tmp_dir: folder
