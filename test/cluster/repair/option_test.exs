@@ -69,7 +69,7 @@ defmodule NativeGossip.Cluster.Repair.OptionTest.Global do
     assert {:ok, %{names_missing: false}} =
              Beam.call(other, NativeGossip, :await, [:lan, [nodes: 1]])
 
-    :ok = Beam.call(other, :sys, :log, [NativeGossip.Topology.GlobalGuard, true])
+    :ok = Beam.call(other, :sys, :log, [NativeGossip.Topology.GlobalGuard, {true, 10_000}])
     :ok = Beam.call(other, :sys, :resume, [NativeGossip.Topology.GlobalGuard])
 
     Lan.await_heartbeats(one, 10)
@@ -83,6 +83,7 @@ defmodule NativeGossip.Cluster.Repair.OptionTest.Global do
     assert Keyword.take(packets.(), [:in, :out]) == Keyword.take(before, [:in, :out])
 
     {:ok, log} = Beam.call(other, :sys, :log, [NativeGossip.Topology.GlobalGuard, :get])
+    assert {:in, {:nodeup, one.name}} in log
     refute {:in, {:guarding, one.name}} in log
   end
 end
