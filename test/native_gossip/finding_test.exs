@@ -52,6 +52,10 @@ defmodule NativeGossip.FindingTest do
     for fix <- risky, do: assert(fix =~ "split")
   end
 
+  test "placeholders keep their names in the docs" do
+    assert Table.markdown(:host) =~ "can't join `{group}` on `{interface}`: `{text}`"
+  end
+
   test "every warning about a state is a finding" do
     warnings = Enum.filter(Events.names(), &(Events.level(&1, %{}) == :warning))
     assert :mnesia_apart in warnings

@@ -320,7 +320,7 @@ defmodule NativeGossip.Diagnosis.Table do
   def markdown(group) do
     lines =
       for {code, level, seen, fix} <- rows(group) do
-        "| `#{code}` | #{level} | #{String.replace(seen, ~r/({\w+})+/, "…")} | #{fix} |\n"
+        "| `#{code}` | #{level} | #{String.replace(seen, ~r/({\w+})+/, "`\\0`")} | #{fix} |\n"
       end
 
     "| code | level | what was seen | what to do |\n|---|---|---|---|\n#{lines}"
