@@ -1,7 +1,7 @@
 defmodule NativeGossip.MixProject do
   use Mix.Project
 
-  @version "0.2.0"
+  @version "0.3.0"
 
   # Where the sources are published, once they are.
   @source_url nil
@@ -86,34 +86,41 @@ defmodule NativeGossip.MixProject do
     """
   end
 
-  defp from_hex do
-    [
-      {:libcluster, "~> 3.3"},
-      {:telemetry, "~> 1.0"},
-      {:phoenix_live_dashboard, "~> 0.8", optional: true},
-      {:ex_doc, "~> 0.34", only: :dev, runtime: false}
-    ]
-  end
+  defp from_hex, do: [{:libcluster, "~> 3.3"}, {:telemetry, "~> 1.0"}] ++ ex_doc(Mix.env())
 
-  # `mix docs`, where Hex is installed.
+  # `mix deps.get` fetches the dependencies of all environments, so `only` isn't enough.
+  defp ex_doc(:docs), do: [{:ex_doc, "~> 0.34", only: :docs, runtime: false}]
+  defp ex_doc(_env), do: []
+
   defp docs do
-    guides =
-      ~w(docs/installation.md docs/configuration.md docs/application.md docs/operations.md) ++
-        ~w(docs/effects.md docs/upgrading.md docs/containers.md docs/phoenix.md docs/encryption.md docs/performance.md) ++
-        ["SECURITY.md"]
-
-    internals = ~w(docs/protocol.md native/core/HEARTBEATS.md ARCHITECTURE.md CONTRIBUTING.md)
-
     [
       main: "readme",
       source_ref: "v#{@version}",
-      extras:
-        ["README.md"] ++
-          guides ++ internals ++ ~w(CHANGELOG.md LICENSE-MIT LICENSE-APACHE THIRD-PARTY.md),
+      extras: Enum.concat(Keyword.values(pages())),
       assets: %{"docs/performance" => "performance", "docs/images" => "docs/images"},
-      groups_for_extras: [Guides: guides, Internals: internals],
-      # In dev the demo and the benchmark are compiled as well.
-      filter_modules: ~r/^Elixir\.(Mix|NativeGossip(?!\.(Dev|Demo|Bench|Test)))/
+      groups_for_extras: pages(),
+      groups_for_modules: modules()
+    ]
+  end
+
+  defp pages do
+    [
+      "Getting started":
+        ~w(README.md docs/installation.md docs/configuration.md docs/application.md docs/upgrading.md),
+      "In production":
+        ~w(docs/operations.md docs/containers.md docs/phoenix.md SECURITY.md docs/encryption.md),
+      Reference: ~w(docs/effects.md docs/performance.md docs/protocol.md CHANGELOG.md),
+      Internals: ~w(ARCHITECTURE.md native/core/HEARTBEATS.md CONTRIBUTING.md),
+      Licenses: ~w(LICENSE-MIT LICENSE-APACHE THIRD-PARTY.md)
+    ]
+  end
+
+  defp modules do
+    [
+      Clustering: [NativeGossip, NativeGossip.Strategy, NativeGossip.Await],
+      Troubleshooting: ~r/^NativeGossip\.(ClusterMap|Doctor|Finding|Peer|Probe|Status)/,
+      Monitoring: [NativeGossip.DashboardPage, NativeGossip.Events, NativeGossip.Telemetry],
+      Advanced: ~r/^NativeGossip\./
     ]
   end
 
