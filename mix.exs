@@ -99,7 +99,9 @@ defmodule NativeGossip.MixProject do
       extras: Enum.concat(Keyword.values(pages())),
       assets: %{"docs/performance" => "performance", "docs/images" => "docs/images"},
       groups_for_extras: pages(),
-      groups_for_modules: modules()
+      groups_for_modules: modules(),
+      # The tests read this too, and have the helpers and benchmarks compiled.
+      filter_modules: ~r/^Elixir\.(Mix|NativeGossip(?!\.(Dev|Demo|Bench|Test)))/
     ]
   end
 
