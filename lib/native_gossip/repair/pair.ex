@@ -34,8 +34,11 @@ defmodule NativeGossip.Repair.Pair do
   def guarded(pair), do: send(pair, :guarded)
 
   @doc "Gives the pair this node's side of the exchange, as the guard has just read it."
-  @spec look(pid, NameExchange.side()) :: {:look, NameExchange.side()}
-  def look(pair, side), do: send(pair, {:look, side})
+  @spec look(pid, NameExchange.side()) :: :ok
+  def look(pair, side) do
+    send(pair, {:look, side})
+    :ok
+  end
 
   defp run(pair) do
     watch(pair)
@@ -52,7 +55,7 @@ defmodule NativeGossip.Repair.Pair do
 
   defp examine(pair, side) do
     # An answer may never come, so the guard has to know first.
-    if side.state != :done, do: report(pair, :unfinished)
+    _ = if side.state != :done, do: report(pair, :unfinished)
 
     case progress(pair, side) do
       :done -> :ok
