@@ -98,6 +98,9 @@ defmodule NativeGossip.Dev.Everyday do
 
     # The node still hears its peer, but a strategy would undo each disconnect.
     if scene.side == :child, do: Beam.call(scene.node, NativeGossip, :drain, [:lan])
+
+    # So would a `global` that is still at work. The peer would dial, and an accepted socket lacks the long queue.
+    await_quiet(scene)
     true = Beam.call(scene.node, Node, :disconnect, [scene.target])
     _ = Mesh.await_none([scene.peer])
     scene
