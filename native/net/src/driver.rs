@@ -56,6 +56,8 @@ pub struct Driver {
     /// These take effect after the packets that came before them: a goodbye precedes the end of its connection.
     reports: Vec<(NodeName, Report)>,
     review_due: Time,
+    /// When the next turn should begin at the latest.
+    turn_due: Time,
 }
 
 impl Driver {
@@ -77,6 +79,7 @@ impl Driver {
             commands,
             reports: Vec::new(),
             review_due: Time::ZERO,
+            turn_due: Time::ZERO,
         };
         handle.publish_readiness(driver.node.readiness(driver.clock.now()));
         Ok((driver, handle))
@@ -115,10 +118,12 @@ impl Driver {
             if self.node.has_events() {
                 ends = ends.min(began + self.event_delay());
             }
-            if self.clock.time() >= ends {
+            let turn_ended = self.clock.time();
+            self.turn_due = self.node.deadline().min(ends).max(turn_ended);
+            if turn_ended >= ends {
                 break;
             }
-            self.sleep(backlog, self.node.deadline().min(ends))?;
+            self.sleep(backlog, self.turn_due)?;
         }
         self.review_peers();
         Ok(self.node.take_events())
@@ -164,6 +169,7 @@ impl Driver {
         headers: &mut Headers,
         mut announce: impl FnMut(&NodeName),
     ) -> Backlog {
+        self.node.woke_late(now.time - self.turn_due);
         self.node.advance(now, &mut self.network);
         let backlog = self.receive(now, headers);
         for (peer, report) in self.reports.drain(..) {

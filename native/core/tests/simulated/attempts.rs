@@ -55,6 +55,8 @@ struct Crowd {
     peers: Vec<Peer>,
     queue: BinaryHeap<Reverse<(Time, Happening)>>,
     in_flight: usize,
+    /// How late the node wakes up, as with a CPU limit.
+    delay: Duration,
     rng: StdRng,
 }
 
@@ -77,6 +79,7 @@ impl Crowd {
             peers: Vec::new(),
             queue: BinaryHeap::new(),
             in_flight: 0,
+            delay: Duration::ZERO,
             rng: StdRng::seed_from_u64(!seed),
         }
     }
@@ -120,6 +123,7 @@ impl Crowd {
         }
         let Some(Reverse((now, happening))) = self.queue.pop() else { return false };
         self.now = now;
+        self.engine.woke_late(self.delay);
         match happening {
             Happening::Heartbeat(n) => {
                 let Peer { name, source, .. } = &self.peers[n];
@@ -225,6 +229,36 @@ fn slow_handshakes_finish_within_the_setup_time() {
         let attempts: usize = crowd.peers.iter().map(|peer| peer.attempts).sum();
         assert_eq!(attempts, 100, "with handshakes of {cpu:?}");
     }
+}
+
+#[test]
+fn a_node_that_wakes_late_does_not_take_its_first_handshakes_for_dead_hosts() {
+    let mut crowd = Crowd::new(Config::default(), 1);
+    crowd.delay = millis(80);
+    crowd.join(100, Answer::Costs(millis(1500)), false);
+    crowd.connect_all(secs(200));
+    assert!(crowd.peers.iter().all(|peer| peer.attempts == 1));
+}
+
+#[test]
+fn very_slow_handshakes_run_one_at_a_time() {
+    let mut crowd = Crowd::new(Config::default(), 1);
+    crowd.delay = millis(80);
+    crowd.join(100, Answer::Costs(secs(2)), false);
+    crowd.pass(secs(10));
+    for _ in 0..60 {
+        crowd.pass(secs(1));
+        assert_eq!(crowd.in_flight, 1, "at {:?}", crowd.now);
+    }
+}
+
+#[test]
+fn a_node_that_is_always_late_still_gets_past_dead_hosts() {
+    let mut crowd = Crowd::new(Config::default(), 1);
+    crowd.delay = millis(25);
+    crowd.join(20, Answer::Silence(SETUP_TIME), false);
+    crowd.pass(GAP + SETUP_TIME);
+    assert!(crowd.peers.iter().all(|peer| peer.attempts > 0));
 }
 
 #[test]
