@@ -248,6 +248,8 @@ impl Connection {
     }
 
     /// Whether it was lost, and now waits for the peer to dial.
+    ///
+    /// Each heartbeat gets an answer meanwhile: a busy peer notices the loss late, and must hear us after that.
     pub(super) fn awaits_reunion(&self) -> bool {
         self.turn().is_some_and(|turn| turn.yields && turn.is_retry)
     }
