@@ -52,6 +52,12 @@ defmodule NativeGossip.FindingTest do
     for fix <- risky, do: assert(fix =~ "split")
   end
 
+  test "where two nodes differ, the advice says which one to change" do
+    for code <- [:undecryptable, :unsealed, :signature, :cluster, :cookie] do
+      assert Table.fix(code) =~ "Only change the node that is left out"
+    end
+  end
+
   test "placeholders keep their names in the docs" do
     assert Table.markdown(:host) =~ "can't join `{group}` on `{interface}`: `{text}`"
   end

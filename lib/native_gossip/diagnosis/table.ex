@@ -12,6 +12,9 @@ defmodule NativeGossip.Diagnosis.Table do
   @splits "A rolling change of this splits a running cluster"
   @in_rounds "To add or change a secret without a split, take the rounds in the manual's page \"Operations\""
 
+  # Both ends report a mismatch, so the node that is wrong reports it about each healthy one.
+  @left_out "Only change the node that is left out"
+
   @host [
     {:not_alive, :warning, "this node has no name, so it sends no heartbeats and can't connect",
      "Start it with --name or --sname. In a release, set RELEASE_DISTRIBUTION=sname, or remove that variable"},
@@ -45,12 +48,12 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @packets [
     {:undecryptable, :warning, "packets from {source} can't be decrypted with this node's secret",
-     "If the sender belongs to this cluster, give it the same secret"},
+     "If the sender belongs to this cluster, give both nodes the same secret. #{@left_out}"},
     {:unsealed, :warning, "heartbeats from {source} are plain, but this node has a secret",
-     "Give the sender the same secret. While you introduce a secret, set seal: false"},
+     "Give both nodes the same secret. #{@left_out}. While you introduce a secret, set seal: false"},
     {:signature, :warning,
      "the signature of heartbeats from {source} doesn't match this node's secret",
-     "Give the sender the same secret. If it already has it, the packets were forged or altered"},
+     "Give both nodes the same secret. #{@left_out}. If they already agree, the packets were forged or altered"},
     {:malformed, :warning, "packets from {source} aren't heartbeats that this node can read",
      "Check whether the sender has a secret that this node lacks, or whether another program uses the port"},
     {:unsigned, :warning,
@@ -70,7 +73,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:name, :warning, "heartbeats from {source} contain an invalid node name",
      "Check the sender. A stock node without a name sends nonode@nohost"},
     {:cluster, :info, "heartbeats from {source} have another cluster label",
-     "If the sender belongs to this cluster, give both nodes the same cluster option, or none. Change the node that is left out"},
+     "If the sender belongs to this cluster, give both nodes the same cluster option, or none. #{@left_out}"},
     {:filtered, :info,
      "heartbeats from {source} have a node name that the option allow doesn't match",
      "If the sender belongs to this cluster, add a pattern for it"},
@@ -147,7 +150,8 @@ defmodule NativeGossip.Diagnosis.Table do
     {:not_allowed, :warning, "it refuses this node",
      "If it already calls :net_kernel.allow/1, add this node there: a first call would shut out all others. " <>
        "Otherwise this node's OTP is too old for it"},
-    {:cookie, :warning, "the nodes have different cookies", "Give both nodes the same cookie"},
+    {:cookie, :warning, "the nodes have different cookies",
+     "Give both nodes the same cookie. #{@left_out}"},
     {:kept_apart, :warning, "`global` cuts connections because {pair} can't reach each other",
      "Read the status of those two. If it names no obstacle, check that neither has dist_auto_connect set, " <>
        "then test the path with a doctor on both hosts (options answer and to). #{@overload}"},

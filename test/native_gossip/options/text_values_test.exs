@@ -86,6 +86,7 @@ defmodule NativeGossip.Options.TextValuesTest do
           ~w(secrets secert SECRET gossip_secret auth authentification alow allowed_nodes clustr)a do
       error = assert_raise ArgumentError, ~r/did you mean/, fn -> warnings([{key, "hunter2"}]) end
       refute error.message =~ "hunter2"
+      assert error.message =~ "split a running cluster"
     end
   end
 
