@@ -21,7 +21,7 @@ defmodule NativeGossip.Bench.Recovery do
     firewall: "a firewall is repaired",
     pair: "one link is repaired",
     new_address: "a host gets a new address",
-    death: "a host dies (down_after)"
+    death: "a host dies, with down_after"
   ]
 
   @tick_s 8

@@ -1,9 +1,10 @@
 # How long a cluster is split: of `bin/bench --write recovery`.
 set title "Time until the cluster is whole again (median)"
 set xlabel "milliseconds (logarithmic)" textcolor "#333333"
-set lmargin 24
+set lmargin 26
 set grid noytics xtics
-set key top right inside
+# Beside the shortest bars.
+set key at graph 1, first 1.6 top right
 set style fill solid noborder
 set logscale x
 set xrange [1:500000]
