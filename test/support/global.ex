@@ -68,6 +68,19 @@ defmodule NativeGossip.Test.Global do
     :ok = Beam.call(beam, :global, :sync, [])
   end
 
+  @doc "Leaves another node's lock for exchanges on a node, as its locker does if it loses that node while it takes the lock."
+  @spec leak_lock(Beam.t(), Beam.t()) :: :ok
+  def leak_lock(beam, other) do
+    lockers = for node <- [other, beam], do: elem(Beam.call(node, :global, :info, []), 7)
+
+    # The answer goes to the alias, so the locker knows nothing of this call.
+    from = {hd(lockers), [:alias | make_ref()]}
+    call = {:"$gen_call", from, {:set_lock, {:global, Enum.sort(lockers)}}}
+    ^call = Beam.call(beam, Kernel, :send, [:global_name_server, call])
+    _state = Beam.call(beam, :global, :info, [])
+    :ok
+  end
+
   @doc "Makes a node's `global` show one more field in its state, as that of a later OTP might."
   @spec change_layout(Beam.t()) :: :ok
   def change_layout(beam) do

@@ -22,6 +22,9 @@ defmodule NativeGossip.Otp.Global do
 
   @type registration :: {name :: term, pid}
 
+  @typedoc "A locker's share in the lock for an exchange. Each time that it takes the lock, it gets a new `monitor`."
+  @type hold :: %{locker: pid, monitor: reference}
+
   @server :global_name_server
 
   # `global` forgets a lost connection when a timer of this length runs out. So the time left on it gives the loss's age.
@@ -139,6 +142,34 @@ defmodule NativeGossip.Otp.Global do
   @doc "The lock that these two lockers take on all nodes for their exchange. Several processes can hold it at once."
   @spec exchange_lock(pid, pid) :: {:global, [pid]}
   def exchange_lock(here, there), do: {:global, Enum.sort([here, there])}
+
+  @doc "The holds of lockers on this node. This sends nothing."
+  @spec holds() :: [hold]
+  def holds do
+    or_else([], fn ->
+      for {:global, [_, _] = lockers, holders} <- :ets.lookup(:global_locks, :global),
+          {pid, monitor} <- holders,
+          pid in lockers do
+        %{locker: pid, monitor: monitor}
+      end
+    end)
+  end
+
+  @doc "Whether a locker surely isn't in an exchange."
+  @spec idle?(locker :: pid) :: boolean
+  def idle?(locker) do
+    or_else(false, fn ->
+      question = {:erlang, :process_info, [locker, :current_function]}
+      ask(node(locker), [question]) == [current_function: {:global, :loop_the_locker, 1}]
+    end)
+  end
+
+  @doc "Ends a hold, as the loss of its locker's node would. `global` ignores this if the hold has ended."
+  @spec release(hold) :: :ok
+  def release(hold) do
+    send(@server, {:DOWN, hold.monitor, :process, hold.locker, :noconnection})
+    :ok
+  end
 
   @doc """
   Makes `global` on this node and on a peer forget each other, and exchange their names again. These are the messages with

@@ -60,6 +60,10 @@ defmodule NativeGossip.Output.Log do
     "unable to connect to #{node_name(node)} so far. If that lasts, a finding will say why"
   end
 
+  def news(:global_repaired, %{node: node, lock: true}) do
+    "`global` on #{node_name(node)} had lost track of its lock on this node, so that is released"
+  end
+
   def news(:global_repaired, %{node: node}) do
     "`global` had lost track of #{node_name(node)}, so the two exchange their names again"
   end

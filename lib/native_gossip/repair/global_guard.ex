@@ -3,14 +3,14 @@ defmodule NativeGossip.Repair.GlobalGuard do
   # `global` can lose track of a connected node, if one of its own dials fails just as the other node's succeeds, or if a
   # third node introduces the two just after they lost each other. Nothing in Erlang retries, so one lacks the other's names
   # for good. This process gives each new connection a `Pair` that repairs that, and warns about those that stay unfinished.
-  # There is one in each VM, and it only acts while a topology wants the repair `:global`.
+  # It also looks for a `LeakedLock`. There is one guard in each VM, and it only acts while a topology wants the repair `:global`.
   #
   # A *look* reads `global`'s state once for all pairs. If that has changed since the last look, `global` is at work, however
   # slowly. Questions would only slow it further, so the pairs and the roll calls wait until it stands still.
 
   use GenServer
 
-  alias NativeGossip.Repair.{NameExchange, Pair}
+  alias NativeGossip.Repair.{LeakedLock, NameExchange, Pair}
   alias NativeGossip.Topology.{Deadline, Directory, Event}
 
   # Nodes of all versions send to this name.
@@ -28,10 +28,11 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   # A connected node is in `pairs` while it is watched, and then in `done`. `unfinished` has the time at which its `Pair`
   # first said so. `suspected` has the warnings that the last roll call suggested, and is nil if none is scheduled.
-  # `seen` is the result of the last look, and `still?` says whether the one before saw the same.
+  # `seen` is the result of the last look, and `still?` says whether the one before saw the same. `holds` is for `LeakedLock`.
   defstruct looks_left: 0,
             seen: nil,
             still?: false,
+            holds: %{},
             pairs: %{},
             done: %{},
             unfinished: %{},
@@ -123,7 +124,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
     forgotten = for {peer, %{state: :forgotten}} <- state.seen, state.looks_left > 1, do: peer
     state = watch(%{state | done: Map.drop(state.done, forgotten)}, forgotten, entry)
     for {peer, side} <- state.seen, pair = state.pairs[peer], do: Pair.look(pair, side)
-    state
+    %{state | holds: LeakedLock.look(state.holds, entry.topology)}
   end
 
   defp note(state, peer, :done), do: %{drop(state, peer) | done: Map.put(state.done, peer, true)}

@@ -201,6 +201,29 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Busy do
   end
 end
 
+defmodule NativeGossip.Repair.GlobalGuardTest.Lock do
+  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
+
+  test "a leaked lock is released, so that names and new nodes get through", %{epmd: epmd} do
+    [a, b, c] = beams = for name <- ~w(a b c), do: start(epmd, name)
+    connect(a, b)
+    await_sync([a, b])
+    before = connections([b])
+
+    leak_lock(a, b)
+    refute Beam.call(b, :global, :set_lock, [{:global, :another}, [a.name], 0])
+    guard(a)
+    Await.until("it is released", fn -> repairs([a]) end, &(&1 > 0))
+    assert register(b, :singleton) == :yes
+    assert connections([b]) == before
+
+    leak_lock(a, b)
+    connect(c, a)
+    assert await_owner(beams, :singleton) == [b.name]
+    assert repairs([a]) == 2
+  end
+end
+
 defmodule NativeGossip.Repair.GlobalGuardTest.Stuck do
   use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
