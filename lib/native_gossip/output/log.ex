@@ -61,7 +61,7 @@ defmodule NativeGossip.Output.Log do
   end
 
   def news(:global_repaired, %{node: node, lock: true}) do
-    "`global` on #{node_name(node)} had lost track of its lock on this node, so that is released"
+    "released a lock here that `global` on #{node_name(node)} had lost track of"
   end
 
   def news(:global_repaired, %{node: node}) do

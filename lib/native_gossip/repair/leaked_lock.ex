@@ -4,7 +4,7 @@ defmodule NativeGossip.Repair.LeakedLock do
   # that it knows by then. If it has lost a node in between and that one is back, the lock stays there. No node can then
   # register a name or join.
   #
-  # An idle locker holds no lock on purpose. So one that it still has here has leaked.
+  # A locker only needs the lock during an exchange. So if it is idle and still has one here, that has leaked.
 
   alias NativeGossip.Otp.Global
   alias NativeGossip.Topology.{Deadline, Event}
