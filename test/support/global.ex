@@ -69,6 +69,7 @@ defmodule NativeGossip.Test.Global do
   end
 
   @doc "Leaves another node's lock for exchanges on a node, as its locker does if it loses that node while it takes the lock."
+  @dialyzer {:no_improper_lists, leak_lock: 2}
   @spec leak_lock(Beam.t(), Beam.t()) :: :ok
   def leak_lock(beam, other) do
     lockers = for node <- [other, beam], do: elem(Beam.call(node, :global, :info, []), 7)
