@@ -32,6 +32,12 @@ defmodule NativeGossip.Resolve.Dialler do
   # Between two rounds of questions for a node that `global` expects.
   @search_pause 25
 
+  # A dial only waits this long to learn from `global` whether the peer dials too.
+  @introduction_timeout 500
+
+  # Between two looks at whether it still does. A node that joins may wait for all of its peers at once.
+  @introduction_pause 200
+
   @doc "Returns the endpoint to dial, or `:erlang` if Erlang should resolve the name and ask epmd as usual."
   @spec find(t) :: {:ok, Otp.endpoint()} | :erlang | {:error, :eagain | :ehostunreach}
   def find(target) do
@@ -77,7 +83,8 @@ defmodule NativeGossip.Resolve.Dialler do
         {:error, :eagain}
 
       outranked?(target) ->
-        Process.sleep(div(2 * Distribution.setup_time(), 3))
+        patience = div(2 * Distribution.setup_time(), 3)
+        _gone_or_late = Deadline.within(patience, fn -> wait_while_expected(target) end)
         {entry, place} = heard(target) || {entry, place}
         choose(target, entry, place)
 
@@ -90,11 +97,18 @@ defmodule NativeGossip.Resolve.Dialler do
   # after the handshake, which doubles the work of a node that joins. So the lesser name waits, and Erlang ends this process
   # when the peer's dial arrives.
   defp outranked?(target) do
-    peer = node_name(target)
-
-    String.ends_with?(Distribution.proto_dist(), "_tls") and Atom.to_string(node()) < peer and
-      Otp.Global.expects?(String.to_existing_atom(peer))
+    String.ends_with?(Distribution.proto_dist(), "_tls") and
+      Atom.to_string(node()) < node_name(target) and
+      Deadline.within(@introduction_timeout, fn -> expected?(target) end) == true
   end
+
+  # `global` stops expecting a peer once another node has lost it. No dial will come from there then.
+  defp wait_while_expected(target) do
+    Process.sleep(@introduction_pause)
+    if expected?(target), do: wait_while_expected(target), else: :ok
+  end
+
+  defp expected?(target), do: Otp.Global.expects?(String.to_existing_atom(node_name(target)))
 
   defp choose(target, entry, place) do
     with :unsure <- Route.sure(parse(target), place, target.family) do
@@ -182,7 +196,7 @@ defmodule NativeGossip.Resolve.Dialler do
   # fails, `global` cuts other connections. So the search repeats for as long as `global` expects the node. There is none
   # for other nodes: a call to one that is gone would wait for all peers, including frozen ones.
   defp search(target) do
-    if Otp.Global.expects?(String.to_existing_atom(node_name(target))) do
+    if expected?(target) do
       with {:error, _unheard} <- by_new_heartbeat(target),
            {:error, _unknown} <- Hearsay.ask(node_name(target), &by_place(target, &1, nil)) do
         Process.sleep(@search_pause)

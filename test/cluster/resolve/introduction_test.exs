@@ -37,4 +37,26 @@ defmodule NativeGossip.Cluster.Resolve.IntroductionTest do
     assert {:ok, {10, 77, 0, 2}, _port, 6} =
              Beam.call(lesser, NativeGossip.Epmd, :address_please, [~c"n2", ~c"10.77.0.2", :inet])
   end
+
+  for fate <- [:kill, :stop] do
+    test "the wait ends with the peer, after a #{fate}", %{network: network, tmp_dir: folder} do
+      # The wait would outlast this test's patience.
+      args = Tls.arguments(folder) ++ ~w(-kernel net_setuptime 120)
+      [lesser, greater, third] = for n <- 1..3, do: start(network, n, args)
+      heard = fn -> length(Beam.call(lesser, NativeGossip, :peers, [:lan])) end
+      Await.until("it hears both", heard, &(&1 == 2))
+      Global.connect(greater, third)
+      Global.await_sync([greater, third])
+
+      # The peer doesn't get to its dial.
+      :ok = Beam.call(greater, :sys, :suspend, [:net_kernel])
+      Global.connect(lesser, third)
+      dial = fn -> Beam.call(lesser, NativeGossip.Otp, :owner, [greater.name]) end
+      Await.until("global dials it", dial, & &1)
+
+      Process.unlink(greater.peer)
+      apply(Beam, unquote(fate), [greater])
+      assert Await.until("the dial has failed", dial, &is_nil/1, within: 30_000) == nil
+    end
+  end
 end
