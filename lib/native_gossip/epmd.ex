@@ -16,7 +16,7 @@ defmodule NativeGossip.Epmd do
   alias NativeGossip.Options.Address
   alias NativeGossip.Otp
   alias NativeGossip.Resolve.Dialler
-  alias NativeGossip.Topology.Directory
+  alias NativeGossip.Topology.{Directory, Distribution}
 
   # The version of the distribution protocol, since OTP 23.
   @version 6
@@ -60,7 +60,7 @@ defmodule NativeGossip.Epmd do
     end
   end
 
-  defp several_protocols?, do: match?({:ok, [[_, _ | _] | _]}, :init.get_argument(:proto_dist))
+  defp several_protocols?, do: match?({:ok, [[_, _ | _] | _]}, Distribution.flags().proto_dist)
 
   defp other_family_only?(host, family) do
     other = Address.other_family(family)
@@ -82,7 +82,7 @@ defmodule NativeGossip.Epmd do
   @doc false
   @spec install() :: :ok
   def install do
-    if :init.get_argument(:epmd_module) == :error and setting() == :erl_epmd do
+    if Distribution.flags().epmd_module == :error and setting() == :erl_epmd do
       change_setting(&Application.put_env(:kernel, :epmd_module, __MODULE__, &1))
     else
       :ok

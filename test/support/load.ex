@@ -1,5 +1,5 @@
 defmodule NativeGossip.Test.Load do
-  @moduledoc "Traffic on a node's connections. An idle connection hides most faults."
+  @moduledoc "Traffic on a node's connections, and work for its schedulers. An idle node hides most faults."
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Namespace, OsProcess}
   alias NativeGossip.Dev.Network.Host
@@ -15,6 +15,46 @@ defmodule NativeGossip.Test.Load do
     _ = :erlang.send({:nobody, node}, :binary.copy("x", 20_000), [:noconnect])
     Process.sleep(10)
     send_forever(node)
+  end
+
+  @doc "Runs in a node. Connects to another one, sends more than the OS takes, and disconnects 30 ms later."
+  @spec visit(node) :: boolean
+  def visit(node) do
+    data = :binary.copy("x", 10_000_000)
+    true = Node.connect(node)
+    spawn(fn -> send({:nobody, node}, data) end)
+    Process.sleep(30)
+    Node.disconnect(node)
+  end
+
+  @doc """
+  Calls a function at the priority of Erlang's dials, in a node with one scheduler. For this long, no process of normal
+  priority runs. Returns the result, and whether it came during that time or after it.
+  """
+  @spec call_starved(Beam.t(), {module, atom, list}, ms :: pos_integer) ::
+          {:during | :after, term}
+  def call_starved(beam, call, ms), do: Beam.call(beam, __MODULE__, :starve_and_call, [call, ms])
+
+  @doc false
+  @spec starve_and_call({module, atom, list}, pos_integer) :: {:during | :after, term}
+  def starve_and_call({module, function, arguments}, ms) do
+    priority = Process.flag(:priority, :max)
+    spinner = Process.spawn(&spin/0, priority: :high)
+    _ = Process.spawn(fn -> kill_after(spinner, ms) end, priority: :max)
+
+    result = apply(module, function, arguments)
+    time = if Process.alive?(spinner), do: :during, else: :after
+    Process.exit(spinner, :kill)
+    Process.flag(:priority, priority)
+    {time, result}
+  end
+
+  @spec spin() :: no_return
+  defp spin, do: spin()
+
+  defp kill_after(pid, ms) do
+    Process.sleep(ms)
+    Process.exit(pid, :kill)
   end
 
   @doc "Waits until a socket of the node holds data that the OS doesn't take."

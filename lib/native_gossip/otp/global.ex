@@ -30,16 +30,32 @@ defmodule NativeGossip.Otp.Global do
   # `global` forgets a lost connection when a timer of this length runs out. So the time left on it gives the loss's age.
   @loss_kept_ms 3_600_000
 
-  # In ms. `global` blocks while it sends to a full connection, so a call to it needs a short timeout.
+  # In ms. `global` blocks while it sends to a full connection, so a question to it needs a short timeout.
   @timeout 500
 
   # The version of `global`'s protocol that this module was written for.
   @protocol 8
 
-  @doc "Whether `global` counts this node as part of the cluster. If a dial to it fails, `global` cuts other connections."
+  @doc """
+  Whether `global` counts this node as part of the cluster. If a dial to it fails, `global` cuts other connections.
+
+  This waits for a `global` that is busy, but returns false if it is blocked. Its answer may then reach the caller later.
+  """
   @spec expects?(node) :: boolean
   def expects?(node) do
-    or_else(false, fn -> node in GenServer.call(@server, :get_known, @timeout) end)
+    or_else(false, fn -> node in await_known(:gen_server.send_request(@server, :get_known)) end)
+  end
+
+  defp await_known(request) do
+    case :gen_server.wait_response(request, @timeout) do
+      {:reply, known} -> known
+      :timeout -> if busy?(), do: await_known(request), else: []
+    end
+  end
+
+  defp busy? do
+    {:status, status} = Process.info(Process.whereis(@server), :status)
+    status in [:running, :runnable, :garbage_collecting]
   end
 
   @doc "Each recent report to `global` that one node has lost another."

@@ -3,6 +3,8 @@ defmodule NativeGossip.Topology.Deadline do
   # For calls without a timeout of their own. `:inet.getaddr/3` is one: the native resolver ignores its timeout.
   #
   # Each call runs in a process that ends when its result is no longer wanted, and takes its sockets with it.
+  # That process has the caller's priority. Erlang dials at the highest one, and on an overloaded node, each step at a
+  # lower one would wait for a whole round of the scheduler.
 
   @typedoc "A call that returns `{:ok, result}` if it succeeds."
   @type call :: (... -> term)
@@ -31,7 +33,7 @@ defmodule NativeGossip.Topology.Deadline do
     # The outcome is this process's exit reason. So it can't reach the caller after the timeout, and the exit also ends the
     # calls that still run, which are linked.
     {pid, monitor} =
-      spawn_monitor(fn ->
+      spawn_helper(:monitor, fn ->
         Process.monitor(caller)
         Process.exit(self(), {:outcome, start_next(calls, [], head_start)})
       end)
@@ -52,7 +54,7 @@ defmodule NativeGossip.Topology.Deadline do
 
   defp start_next([call | waiting], running, head_start) do
     parent = self()
-    pid = spawn_link(fn -> send(parent, {self(), safely(call)}) end)
+    pid = spawn_helper(:link, fn -> send(parent, {self(), safely(call)}) end)
     await(waiting, [pid | running], head_start)
   end
 
@@ -66,6 +68,11 @@ defmodule NativeGossip.Topology.Deadline do
     after
       head_start -> start_next(waiting, running, head_start)
     end
+  end
+
+  defp spawn_helper(tie, function) do
+    {:priority, priority} = Process.info(self(), :priority)
+    Process.spawn(function, [tie, priority: priority])
   end
 
   defp safely(function) do

@@ -1,0 +1,47 @@
+defmodule NativeGossip.Cluster.Resolve.OverloadTest do
+  @moduledoc "An overloaded node still finds its peers, without DNS and epmd."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Beam, Lan, Tls}
+  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.{Global, Load}
+
+  defp start(host, args, options),
+    do: host |> Lan.room(args: ~w(+S 1) ++ args) |> Lan.child(options)
+
+  # The first lookup loads the code, as a release does at its start.
+  defp find_starved(beam, host, ms) do
+    arguments = [~c"app", ~c"room#{host.number}", :inet]
+    find = fn -> Beam.call(beam, NativeGossip.Epmd, :address_please, arguments) end
+    found = Await.until("it finds the peer", find, &match?({:ok, _address, _port, 6}, &1))
+    {found, Load.call_starved(beam, {NativeGossip.Epmd, :address_please, arguments}, ms)}
+  end
+
+  for carrier <- [:tcp, :tls] do
+    @tag :tmp_dir
+    test "a dial of a heard node over #{carrier} needs no process of normal priority", context do
+      args = if unquote(carrier == :tls), do: Tls.arguments(context.tmp_dir), else: []
+      [here, there] = for n <- 1..2, do: Lan.host(context.network, n)
+
+      # A hidden peer is one that `global` doesn't expect.
+      one = start(here, args, [])
+      other = start(there, ["-hidden" | args], [])
+      hidden = fn -> Beam.call(one, Node, :list, [:hidden]) end
+      Await.until("they are connected", hidden, &(&1 == [other.name]))
+
+      {found, starved} = find_starved(one, there, 20_000)
+      assert starved == {:during, found}
+    end
+  end
+
+  test "the search for an unheard node outwaits a slow global", %{network: network} do
+    [_, _, there] = hosts = for n <- 1..3, do: Lan.host(network, n)
+    Enum.each(hosts, &Filter.drop_multicast/1)
+    options = [seeds: ["10.77.0.1"], broadcast_fallback: false]
+    [_seed, one, _other] = beams = Enum.map(hosts, &start(&1, [], options))
+    Global.await_sync(beams)
+
+    {found, starved} = find_starved(one, there, 1_500)
+    assert starved == {:after, found}
+  end
+end
