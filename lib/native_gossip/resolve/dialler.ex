@@ -26,7 +26,7 @@ defmodule NativeGossip.Resolve.Dialler do
   # The first address may be inside a VPN. It gets enough time to resend a lost packet before the next one is tried.
   @address_head_start 1_200
 
-  # If the name server is dead, the heartbeats' addresses are tried after this time. Erlang's way keeps waiting for it.
+  # If the name server is dead, the ways start after this time. Erlang's keeps waiting for it.
   @lookup_timeout 300
 
   # Between two rounds of questions for a node that `global` expects.
@@ -63,11 +63,13 @@ defmodule NativeGossip.Resolve.Dialler do
   @spec named_address(t) :: :inet.ip_address() | nil
   def named_address(target), do: target |> look_up() |> address_or_nil()
 
-  defp look_up(target), do: Deadline.within(@lookup_timeout, fn -> resolve(target) end)
+  defp look_up(target), do: resolve(target, @lookup_timeout)
 
   # Erlang would pass even an address to the resolver of the OS.
-  defp resolve(target) do
-    with {:error, _a_name} <- parse(target), do: :inet.getaddr(target.host, target.family)
+  defp resolve(target, timeout) do
+    with {:error, _a_name} <- parse(target) do
+      Deadline.within(timeout, fn -> :inet.getaddr(target.host, target.family) end)
+    end
   end
 
   defp parse(%{family: :inet, host: host}), do: :inet.parse_ipv4strict_address(host)
@@ -111,14 +113,22 @@ defmodule NativeGossip.Resolve.Dialler do
   defp expected?(target), do: Otp.Global.expects?(String.to_existing_atom(node_name(target)))
 
   defp choose(target, entry, place) do
-    with :unsure <- Route.sure(parse(target), place, target.family) do
-      race(target, entry, place)
+    lookup = look_up(target)
+
+    with :unsure <- Route.sure(lookup, place, target.family) do
+      race(target, entry, place, lookup)
     end
   end
 
-  defp race(target, entry, place) do
+  defp race(target, entry, place, lookup) do
     accepted = take_accepted(entry, target)
-    ways = for way <- Route.ways(place), do: fn -> try_way(way, target, place, accepted) end
+
+    ways =
+      Enum.map(Route.ways(place), fn
+        :erlang -> fn -> by_epmd(target, lookup) end
+        :heartbeats -> fn -> by_place(target, place, address_or_nil(lookup), accepted) end
+        :peers -> fn -> search(target) end
+      end)
 
     case Deadline.first(ways, @way_head_start, Distribution.setup_time()) do
       {:ok, {address, _port} = endpoint} ->
@@ -156,35 +166,22 @@ defmodule NativeGossip.Resolve.Dialler do
 
   ## The ways
 
-  defp try_way(:erlang, target, place, _accepted) do
-    with {:ok, address} = lookup <- resolve(target),
-         :unsure <- Route.sure(lookup, place, target.family) do
-      check({address, :epmd}, target)
-    end
+  defp by_epmd(target, {:ok, address}), do: check({address, :epmd}, target)
+
+  defp by_epmd(target, {:error, :timeout}) do
+    with {:ok, address} <- resolve(target, :infinity), do: check({address, :epmd}, target)
   end
 
-  defp try_way(:heartbeats, target, place, accepted), do: by_place(target, place, accepted)
-  defp try_way(:peers, target, _place, _accepted), do: search(target)
+  defp by_epmd(_target, {:error, reason}), do: {:error, reason}
 
   defp as_erlang(target) do
-    case resolve(target) do
-      {:ok, address} -> ask_epmd(address, target)
-      {:error, reason} -> {:error, reason}
-    end
+    with {:ok, address} <- resolve(target, :infinity), do: ask_epmd(address, target)
   end
 
-  defp by_place(target, place, accepted) do
-    lookup = look_up(target)
-
-    with :unsure <- Route.sure(lookup, place, target.family) do
-      named = address_or_nil(lookup)
-
-      candidates =
-        named |> Route.candidates(place, target.family) |> Route.demote(accepted, place)
-
-      checks = for candidate <- candidates, do: fn -> check(candidate, target) end
-      Deadline.first(checks, @address_head_start, checks_timeout(place, candidates))
-    end
+  defp by_place(target, place, named, accepted) do
+    candidates = named |> Route.candidates(place, target.family) |> Route.demote(accepted, place)
+    checks = for candidate <- candidates, do: fn -> check(candidate, target) end
+    Deadline.first(checks, @address_head_start, checks_timeout(place, candidates))
   end
 
   # While our dial waits for a host that is gone, Erlang may turn down the dial of the node that replaces it.
@@ -198,7 +195,7 @@ defmodule NativeGossip.Resolve.Dialler do
   defp search(target) do
     if expected?(target) do
       with {:error, _unheard} <- by_new_heartbeat(target),
-           {:error, _unknown} <- Hearsay.ask(node_name(target), &by_place(target, &1, nil)) do
+           {:error, _unknown} <- by_hearsay(target) do
         Process.sleep(@search_pause)
         search(target)
       end
@@ -209,9 +206,13 @@ defmodule NativeGossip.Resolve.Dialler do
 
   defp by_new_heartbeat(target) do
     case heard(target) do
-      {_entry, %{gone: false} = place} -> by_place(target, place, nil)
+      {entry, %{gone: false} = place} -> choose(target, entry, place)
       _unheard_or_gone -> {:error, :unheard}
     end
+  end
+
+  defp by_hearsay(target) do
+    Hearsay.ask(node_name(target), &by_place(target, &1, named_address(target), nil))
   end
 
   ## Checks
