@@ -5,8 +5,8 @@ defmodule NativeGossip.Repair.GlobalGuard do
   # for good. This process gives each new connection a `Pair` that repairs that, and warns about those that stay unfinished.
   # It also looks for a `LeakedLock`. There is one guard in each VM, and it only acts while a topology wants the repair `:global`.
   #
-  # A *look* reads `global`'s state once for all pairs. If that has changed since the last look, `global` is at work, however
-  # slowly. Questions would only slow it further, so the pairs and the roll calls wait until it stands still.
+  # A *look* reads `global`'s state once for all pairs. If an exchange has advanced since the last look, `global` is at work,
+  # however slowly. Questions would only slow it further, so the pairs and the roll calls wait until it stands still.
 
   use GenServer
 
@@ -28,9 +28,9 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   # A connected node is in `pairs` while it is watched, and then in `done`. `unfinished` has the time at which its `Pair`
   # first said so. `suspected` has the warnings that the last roll call suggested, and is nil if none is scheduled.
-  # `seen` is the result of the last look, and `still?` says whether the one before saw the same. `holds` is for `LeakedLock`.
+  # `seen` is the result of the last look, and `still?` says whether no exchange had advanced. `holds` is for `LeakedLock`.
   defstruct looks_left: 0,
-            seen: nil,
+            seen: %{},
             still?: false,
             holds: %{},
             pairs: %{},
@@ -111,19 +111,31 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   defp look(state, nil), do: Enum.reduce(Map.keys(state.pairs), state, &drop(&2, &1))
 
-  defp look(%{seen: seen} = state, entry) do
+  defp look(state, entry) do
     case Deadline.within(@answer_ms, &NameExchange.sides/0) do
-      ^seen -> look_closer(%{state | still?: true}, entry)
       {:error, _busy} -> %{state | still?: false}
-      changed -> %{state | still?: false, seen: changed}
+      sides -> compare(%{state | seen: sides}, state.seen, entry)
     end
   end
 
+  # Only connections that both looks have seen count. Nodes may come and go all day, which is no progress for the others.
+  defp compare(state, earlier, entry) do
+    lasting = Map.filter(state.seen, fn {peer, side} -> same_connection?(earlier[peer], side) end)
+
+    if lasting == Map.take(earlier, Map.keys(lasting)) do
+      look_closer(%{state | still?: true}, lasting, entry)
+    else
+      %{state | still?: false}
+    end
+  end
+
+  defp same_connection?(earlier, side), do: earlier != nil and earlier.id == side.id
+
   # A peer that exchanges no names stays forgotten. So the last look starts no pair, or there would always be another one.
-  defp look_closer(state, entry) do
-    forgotten = for {peer, %{state: :forgotten}} <- state.seen, state.looks_left > 1, do: peer
+  defp look_closer(state, sides, entry) do
+    forgotten = for {peer, %{state: :forgotten}} <- sides, state.looks_left > 1, do: peer
     state = watch(%{state | done: Map.drop(state.done, forgotten)}, forgotten, entry)
-    for {peer, side} <- state.seen, pair = state.pairs[peer], do: Pair.look(pair, side)
+    for {peer, side} <- sides, pair = state.pairs[peer], do: Pair.look(pair, side)
     %{state | holds: LeakedLock.look(state.holds, entry.topology)}
   end
 

@@ -224,6 +224,47 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Lock do
   end
 end
 
+defmodule NativeGossip.Repair.GlobalGuardTest.Visitors do
+  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
+
+  setup %{epmd: epmd} do
+    # Otherwise `global` would answer the end of each visit with cuts.
+    no_cuts = ~w(-kernel prevent_overlapping_partitions false)
+    [a, b] = for name <- ~w(a b), do: start(epmd, name, no_cuts)
+    connect(a, b)
+    await_sync([a, b])
+    :yes = register(b, :singleton)
+
+    # It exchanges no names, so its visits don't mend anything by accident.
+    visitor = start(epmd, "c", ~w(-connect_all false))
+    %{a: a, b: b, visitor: visitor}
+  end
+
+  # Each look of the guard sees another connection of the visitor.
+  defp while_visited(beam, visitor, probe) do
+    visit = fn ->
+      Beam.call(visitor, Node, :disconnect, [beam.name])
+      Beam.call(visitor, Node, :connect, [beam.name])
+      probe.()
+    end
+
+    Await.until("it is repaired", visit, & &1)
+  end
+
+  test "a lost name is repaired while nodes come and go", %{a: a, b: b, visitor: visitor} do
+    drop_names(a, b)
+    guard(a)
+    assert while_visited(a, visitor, fn -> owner(a, :singleton) end) == b.name
+  end
+
+  test "a leaked lock is released while nodes come and go", %{a: a, b: b, visitor: visitor} do
+    leak_lock(a, b)
+    guard(a)
+    assert while_visited(a, visitor, fn -> repairs([a]) > 0 end)
+    assert register(b, :later) == :yes
+  end
+end
+
 defmodule NativeGossip.Repair.GlobalGuardTest.Stuck do
   use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
