@@ -16,8 +16,8 @@ defmodule NativeGossip.Repair.GlobalGuard do
   # Nodes of all versions send to this name.
   @name NativeGossip.Topology.GlobalGuard
 
-  # After any connection has begun or ended, `global` may forget another node. So the guard looks this many more times, and
-  # for as long as it has pairs.
+  # After any connection has begun or ended, `global` may forget another node. So the guard stays *alert* for this many
+  # looks. Afterwards, it only looks for as long as it has pairs.
   @looks 15
   @look_ms 2_000
   @answer_ms 1_000
@@ -30,6 +30,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   # first said so. `suspected` has the warnings that the last roll call suggested, and is nil if none is scheduled.
   # `seen` is the result of the last look, and `still?` says whether no exchange had advanced. `holds` is for `LeakedLock`.
   defstruct looks_left: 0,
+            look_scheduled?: false,
             seen: %{},
             still?: false,
             holds: %{},
@@ -81,10 +82,8 @@ defmodule NativeGossip.Repair.GlobalGuard do
   end
 
   def handle_info(:look, state) do
-    state = look(state, topology())
-    looks_left = max(state.looks_left - 1, if(state.pairs == %{}, do: 0, else: 1))
-    if looks_left > 0, do: schedule(:look, @look_ms)
-    {:noreply, %{state | looks_left: looks_left}}
+    state = %{state | look_scheduled?: false} |> count_look() |> look(topology())
+    {:noreply, if(alert?(state) or state.pairs != %{}, do: schedule_look(state), else: state)}
   end
 
   # A pair of an earlier connection may have reported just before it was dropped.
@@ -102,11 +101,22 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   defp wake(state, peers) do
     if entry = topology() do
-      if state.looks_left == 0, do: schedule(:look, @look_ms)
-      watch(%{state | looks_left: @looks}, peers, entry)
+      %{state | looks_left: @looks} |> schedule_look() |> watch(peers, entry)
     else
       state
     end
+  end
+
+  defp alert?(state), do: state.looks_left > 0
+
+  defp count_look(%{looks_left: 0} = state), do: state
+  defp count_look(state), do: %{state | looks_left: state.looks_left - 1}
+
+  defp schedule_look(%{look_scheduled?: true} = state), do: state
+
+  defp schedule_look(state) do
+    schedule(:look, @look_ms)
+    %{state | look_scheduled?: true}
   end
 
   defp look(state, nil), do: Enum.reduce(Map.keys(state.pairs), state, &drop(&2, &1))
@@ -131,12 +141,16 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   defp same_connection?(earlier, side), do: earlier != nil and earlier.id == side.id
 
-  # A peer that exchanges no names stays forgotten. So the last look starts no pair, or there would always be another one.
   defp look_closer(state, sides, entry) do
-    forgotten = for {peer, %{state: :forgotten}} <- sides, state.looks_left > 1, do: peer
-    state = watch(%{state | done: Map.drop(state.done, forgotten)}, forgotten, entry)
+    # A peer that exchanges no names stays forgotten, and would get one pair after another for good.
+    state = if alert?(state), do: watch_forgotten(state, sides, entry), else: state
     for {peer, side} <- sides, pair = state.pairs[peer], do: Pair.look(pair, side)
     %{state | holds: LeakedLock.look(state.holds, entry.topology)}
+  end
+
+  defp watch_forgotten(state, sides, entry) do
+    forgotten = for {peer, %{state: :forgotten}} <- sides, do: peer
+    watch(%{state | done: Map.drop(state.done, forgotten)}, forgotten, entry)
   end
 
   defp note(state, peer, :done), do: %{drop(state, peer) | done: Map.put(state.done, peer, true)}
