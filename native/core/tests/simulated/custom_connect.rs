@@ -41,6 +41,26 @@ fn a_failed_recheck_is_a_disconnect() {
 }
 
 #[test]
+fn a_slow_connect_gets_to_every_peer_and_rechecks_them_in_turn() {
+    let mut me = start();
+    let peers: Vec<_> = (0..10).map(|n| name(&format!("p{n}@there"))).collect();
+    let mut tried = Vec::new();
+    while tried.len() < 2 * peers.len() {
+        for peer in &peers {
+            hear(&mut me, "10.0.0.2", peer);
+        }
+        let peer = me.node.next_announcement(at(me.now)).expect("a peer is due");
+        me.pass(millis(2100));
+        me.node.report(at(me.now), &peer, Report::Connected);
+        tried.push(peer);
+    }
+    for round in tried.chunks_mut(peers.len()) {
+        round.sort();
+        assert_eq!(round, peers);
+    }
+}
+
+#[test]
 fn attempts_double_each_second_until_they_get_past_hosts_that_do_not_answer() {
     for (dead, delay_ms) in [(2, 0), (3, 1000), (20, 3000), (80, 5000)] {
         let mut me = start();

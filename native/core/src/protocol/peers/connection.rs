@@ -66,6 +66,7 @@ pub(super) enum Recheck {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Turn {
     pub(super) at: Time,
+    /// The peer has had a turn before: an attempt or a connection has failed, or this is a recheck.
     pub(super) is_retry: bool,
     /// The peer has a head start.
     pub(super) yields: bool,
@@ -241,7 +242,7 @@ impl Connection {
         match self.state {
             State::Queued(turn) => Some(turn),
             State::Up(Up { recheck: Recheck::Queued(at), .. }) => {
-                Some(Turn { at, yields: false, is_retry: false })
+                Some(Turn { at, yields: false, is_retry: true })
             }
             _ => None,
         }

@@ -51,7 +51,7 @@ fn a_recheck_waits_for_its_time_and_for_a_heartbeat() {
     let mut connection = after(&[Input::Connected { is_watched: false, recheck }, HEARD]);
     assert_eq!(connection.turn(), None);
     connection.apply(millis(7000), HEARD);
-    assert_eq!(connection.turn(), Some(Turn { at: millis(6000), yields: false, is_retry: false }));
+    assert_eq!(connection.turn(), Some(Turn { at: millis(6000), yields: false, is_retry: true }));
     connection.apply(millis(7000), Input::Turn);
     connection.apply(millis(7000), HEARD);
     assert!(connection.is_up() && connection.turn().is_none());
