@@ -71,10 +71,13 @@ defmodule NativeGossip.Repair.Sockets do
     end
   end
 
-  def handle_info(_change, state) do
-    delay = @delay_per_connection * map_size(state.open)
-    look_within(state, delay |> max(@quick_tick) |> min(@slow_tick))
+  # The socket of a connection can't be found once that has ended, which it may do before the next look.
+  def handle_info({:nodeup, _node, _info}, state) do
+    flush_nodeups()
+    state |> follow() |> look_soon()
   end
+
+  def handle_info(_change, state), do: look_soon(state)
 
   @impl true
   def terminate(_reason, state), do: finish(follow(state), now() + @last_wait)
@@ -87,6 +90,19 @@ defmodule NativeGossip.Repair.Sockets do
       Process.sleep(@last_tick)
       finish(state, deadline)
     end
+  end
+
+  defp flush_nodeups do
+    receive do
+      {:nodeup, _node, _info} -> flush_nodeups()
+    after
+      0 -> :ok
+    end
+  end
+
+  defp look_soon(state) do
+    delay = @delay_per_connection * map_size(state.open)
+    look_within(state, delay |> max(@quick_tick) |> min(@slow_tick))
   end
 
   defp look_within(state, ms) do

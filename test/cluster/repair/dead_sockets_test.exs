@@ -77,3 +77,22 @@ for carrier <- [:tcp, :tls] do
     end
   end
 end
+
+defmodule NativeGossip.Cluster.Repair.DeadSocketsTest.Short do
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Beam, Lan}
+  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.Load
+
+  test "the node can stop after a connection that ended as soon as it began", %{network: network} do
+    [here, there] = Enum.map(1..2, &Lan.host(network, &1))
+    one = here |> Lan.beam() |> Lan.child()
+    peer = Lan.beam(there)
+
+    # The peer's host takes a handshake, but no bulk data.
+    Filter.drop_large(there)
+    assert Beam.call(one, Load, :visit, [peer.name])
+    Load.await_stop(one)
+  end
+end
