@@ -108,4 +108,23 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
     assert address_of.(~c"10.77.0.2") == {:ok, {10, 77, 0, 2}}
     assert {:error, _} = address_of.(~c"room9")
   end
+
+  test "the port of a peer that was killed while it wasn't connected is trusted until it falls silent",
+       %{network: network} do
+    [here, there] = for n <- 3..4, do: Lan.host(network, n)
+    options = [port: 4000, connect: {:erlang, :is_atom, []}]
+    caller = here |> beam("caller", 9100) |> Lan.child(options)
+    peer = there |> beam("peer", 9100) |> Lan.child(options)
+
+    Filter.drop_tcp(there, 4369)
+    address_of = [~c"peer", ~c"10.77.0.4", :inet]
+    address = fn -> Beam.call(caller, NativeGossip.Epmd, :address_please, address_of) end
+    Await.until("its port is known", address, &(&1 == {:ok, {10, 77, 0, 4}, 9100, 6}))
+    Filter.clear(there)
+
+    Beam.stop(peer)
+    beam(there, "peer", 9101)
+    connect = fn -> Beam.call(caller, Node, :connect, [peer.name]) end
+    assert Await.until("Erlang reaches it", connect, & &1)
+  end
 end
