@@ -181,6 +181,15 @@ defmodule NativeGossip.OtpTest do
     assert Beam.call(beam, :inet, :getaddr, [~c"unknown.invalid", :inet]) == {:ok, {127, 0, 0, 9}}
   end
 
+  test "a blocked global expects no node", context do
+    [a, b] = Enum.map(~w(a b), &start(context, &1))
+    assert connect(a, b)
+    Await.until("it is expected", fn -> global(a, :expects?, [b.name]) end, & &1)
+
+    :ok = Beam.call(a, :sys, :suspend, [:global_name_server])
+    refute global(a, :expects?, [b.name])
+  end
+
   test "global tells which nodes it expects, and which connections were lost", context do
     [a, b, c] = Enum.map(~w(a b c), &start(context, &1))
     refute global(a, :expects?, [b.name])

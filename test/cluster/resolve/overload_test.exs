@@ -10,11 +10,11 @@ defmodule NativeGossip.Cluster.Resolve.OverloadTest do
     do: host |> Lan.room(args: ~w(+S 1) ++ args) |> Lan.child(options)
 
   # The first lookup loads the code, as a release does at its start.
-  defp find_starved(beam, host, ms) do
+  defp find_starved(beam, host) do
     arguments = [~c"app", ~c"room#{host.number}", :inet]
     find = fn -> Beam.call(beam, NativeGossip.Epmd, :address_please, arguments) end
     found = Await.until("it finds the peer", find, &match?({:ok, _address, _port, 6}, &1))
-    {found, Load.call_starved(beam, {NativeGossip.Epmd, :address_please, arguments}, ms)}
+    {found, Load.call_starved(beam, {NativeGossip.Epmd, :address_please, arguments}, 20_000)}
   end
 
   for carrier <- [:tcp, :tls] do
@@ -29,19 +29,19 @@ defmodule NativeGossip.Cluster.Resolve.OverloadTest do
       hidden = fn -> Beam.call(one, Node, :list, [:hidden]) end
       Await.until("they are connected", hidden, &(&1 == [other.name]))
 
-      {found, starved} = find_starved(one, there, 20_000)
+      {found, starved} = find_starved(one, there)
       assert starved == {:during, found}
     end
   end
 
-  test "the search for an unheard node outwaits a slow global", %{network: network} do
+  test "the search for an unheard node goes on although global is late", %{network: network} do
     [_, _, there] = hosts = for n <- 1..3, do: Lan.host(network, n)
     Enum.each(hosts, &Filter.drop_multicast/1)
     options = [seeds: ["10.77.0.1"], broadcast_fallback: false]
     [_seed, one, _other] = beams = Enum.map(hosts, &start(&1, [], options))
     Global.await_sync(beams)
 
-    {found, starved} = find_starved(one, there, 1_500)
-    assert starved == {:after, found}
+    {found, starved} = find_starved(one, there)
+    assert starved == {:during, found}
   end
 end
