@@ -94,6 +94,32 @@ defmodule NativeGossip.FindingTest do
     end
   end
 
+  test "only a node with resolve and without its flag is told to add that flag" do
+    fix = &Probe.finding(result(&1, port: nil, resolver: &2)).fix
+
+    for code <- ~w(epmd_refused epmd_filtered host_unreachable name_unresolved name_elsewhere)a do
+      assert fix.(code, :erl_epmd) =~ "-epmd_module"
+      refute fix.(code, nil) =~ "-epmd_module"
+      refute fix.(code, NativeGossip.Epmd) =~ ~r/-epmd_module|resolve: true/
+    end
+  end
+
+  test "the loopback is only advised outside development, and with its cost" do
+    fix = &Finding.new(:local_only, expected: &1).fix
+    refute fix.(true) =~ "multicast_if"
+    assert fix.(false) =~ ~r/multicast_if.*keeps other hosts out/
+  end
+
+  test "the advice on a weak cookie asks for a secret before it requires signatures" do
+    assert Table.fix(:cookie_weak) =~ ~r/own cookie.*a secret.*authentication: :required/
+  end
+
+  test "only a pair with a node that isn't heard gets the advice for consoles" do
+    fix = &Probe.finding(result(:kept_apart, pair: [:a@h, :b@h], unheard: &1)).fix
+    assert fix.([:b@h]) =~ ~r/:b@h.*--hidden/
+    refute fix.([]) =~ "--hidden"
+  end
+
   test "macOS and Windows get their own advice" do
     facts = [target: {@ip, 1}, address: {@ip, 1}, interface: @eth0, step: :bind, text: "no"]
 

@@ -4,13 +4,34 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Options.Address
+  alias NativeGossip.Output.Words
 
   @no_way [:host_unreachable, :epmd_refused, :epmd_filtered, :port_filtered, :name_elsewhere]
+
+  @of_names [:name_unresolved, :name_loopback, :name_elsewhere]
+
+  # The obstacles on the way to a node's port.
+  @at_epmd [
+    :host_unreachable,
+    :epmd_refused,
+    :epmd_filtered,
+    :epmd_silent,
+    :epmd_foreign,
+    :name_unregistered
+  ]
+
+  @needs_flag "For the option resolve, this VM needs the flag -epmd_module Elixir.NativeGossip.Epmd, " <>
+                "in a release in rel/vm.args.eex"
 
   @shared_options [:port, :multicast_addr, :broadcast_only]
 
   @doc "The most specific advice that there is."
   @spec fix(code :: atom, facts :: map, os :: atom) :: String.t()
+  def fix(code, facts, :nt) when code in [:alone, :no_echo, :fell_silent] do
+    "#{by_facts(code, facts)}. To open the default port in the Windows firewall, run `New-NetFirewallRule " <>
+      "-DisplayName native_gossip -Direction Inbound -Protocol UDP -LocalPort 45892 -Action Allow`"
+  end
+
   def fix(code, facts, os) do
     case by_os(code, os, errno(facts)) do
       nil -> by_facts(code, facts)
@@ -34,6 +55,16 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   defp by_facts(:unknown_option, %{suggestion: option}) when option != nil do
     "Did you mean #{inspect(option)}?"
+  end
+
+  defp by_facts(:local_only, %{expected: true}) do
+    "Nothing to do if all nodes run on this machine, as in development. " <>
+      "To find other hosts, all nodes need the same secret, and must not be limited to the loopback"
+  end
+
+  # A port means that epmd has answered, or wasn't asked.
+  defp by_facts(code, %{resolver: :erl_epmd, port: nil} = facts) when code in @at_epmd do
+    "#{@needs_flag}. Without it, epmd's port must be open. #{by_facts(code, %{facts | resolver: nil})}"
   end
 
   defp by_facts(code, %{host_family: :inet6}) when code in [:no_interface, :loopback_only] do
@@ -111,17 +142,33 @@ defmodule NativeGossip.Diagnosis.Advice do
       "(RELEASE_NODE). If it has its default name, give the host's name a line of its own in /etc/hosts"
   end
 
+  defp by_facts(:kept_apart, %{unheard: [_ | _] = unheard}) do
+    "No heartbeats arrive from #{Words.list(unheard, &Words.node_name/1)}. Every visible node must be able to dial all others, " <>
+      "so start a console or a tool with --hidden, or use `bin/my_app remote`. For other nodes: #{Table.fix(:kept_apart)}"
+  end
+
+  defp by_facts(:fell_silent, %{by_seeds?: true}) do
+    "#{Table.shared_port()}. #{Table.fix(:fell_silent)}"
+  end
+
+  defp by_facts(:alone, %{local_only?: true}) do
+    "Without a secret, this node only uses the loopback. Check that another one runs on this machine, with a name and the same port"
+  end
+
+  defp by_facts(:alone, %{loopback_only?: true}) do
+    "This node only uses the loopback. To find other hosts, set multicast_if to :all or to the interface that leads to them. " <>
+      "On this machine, check that another node runs with a name and the same port"
+  end
+
   defp by_facts(:alone, %{broadcasts_refused?: true}) do
     "Broadcasts with this cluster's label were refused. If their sender belongs to this cluster, give this node " <>
       "the same multicast_addr and broadcast_fallback, and check that multicast_if has their network"
   end
 
-  defp by_facts(code, %{resolver: :erl_epmd}) when code in [:name_unresolved, :name_loopback] do
-    "For the option resolve, this VM needs the flag -epmd_module Elixir.NativeGossip.Epmd, in a release in rel/vm.args.eex"
-  end
+  defp by_facts(code, %{resolver: :erl_epmd}) when code in @of_names, do: @needs_flag
 
-  defp by_facts(:name_unresolved, %{resolver: NativeGossip.Epmd}) do
-    "Add the host to the DNS or to /etc/hosts. The option resolve only helps if the node's own heartbeats " <>
+  defp by_facts(code, %{resolver: NativeGossip.Epmd}) when code in @of_names do
+    "Give the host its right address in the DNS or in /etc/hosts. The option resolve only helps if the node's own heartbeats " <>
       "arrive here, signed by this version. Behind NAT, their source has to be one of the seeds"
   end
 
@@ -174,12 +221,7 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   defp by_os(_code, :darwin, errno) when errno in [65, :ehostunreach] do
     "Check that your terminal or editor is allowed in System Settings > Privacy & Security > Local Network, " <>
-      "then the routes. Nodes on one Mac can use multicast_if: \"127.0.0.1\" instead"
-  end
-
-  defp by_os(code, :nt, _errno) when code in [:alone, :no_echo, :fell_silent] do
-    "#{Table.fix(code)}. To open the default port in the Windows firewall, run `New-NetFirewallRule " <>
-      "-DisplayName native_gossip -Direction Inbound -Protocol UDP -LocalPort 45892 -Action Allow`"
+      "then the routes. Nodes that only meet on this Mac need no permission if they use the loopback, as the child does without a secret"
   end
 
   defp by_os(_code, _os, _errno), do: nil

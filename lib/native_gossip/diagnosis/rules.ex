@@ -43,11 +43,11 @@ defmodule NativeGossip.Diagnosis.Rules do
         Enum.flat_map(events, &List.wrap(EventRules.of_event(&1))),
         of_twin(facts.twin, status.node),
         Enum.flat_map(Map.values(facts.failing), &of_connection(&1, facts.failing)),
-        Enum.map(facts.problems, &of_heartbeats/1),
+        Enum.map(facts.problems, &of_heartbeats(&1, facts.seeds?)),
         of_hidden(facts.hidden)
       ])
 
-    Finding.sort(if facts.alone?, do: add_alone(findings, status), else: findings)
+    Finding.sort(if facts.alone?, do: add_alone(findings, status, facts.seeds?), else: findings)
   end
 
   defp fault_events(status, facts) do
@@ -94,15 +94,21 @@ defmodule NativeGossip.Diagnosis.Rules do
 
   defp of_connection(%{probe: result}, failing), do: of_probe(result, failing)
 
-  defp of_heartbeats(%{problem: :clock, peer: peer}) do
+  defp of_heartbeats(%{problem: :clock, peer: peer}, _seeds?) do
     EventRules.clock_finding(peer.name, peer.clock_ms)
   end
 
-  defp of_heartbeats(%{problem: :lossy, peer: peer} = problem) do
+  defp of_heartbeats(%{problem: :lossy, peer: peer} = problem, _seeds?) do
     Finding.new(:lossy, [node: peer.name] ++ Thresholds.loss_facts(problem, peer.name))
   end
 
-  defp of_heartbeats(%{problem: code, peer: peer}), do: Finding.new(code, node: peer.name)
+  # A peer whose multicast never came may have this host as its seed.
+  defp of_heartbeats(%{problem: :fell_silent, peer: peer} = problem, seeds?) do
+    Finding.new(:fell_silent, node: peer.name, by_seeds?: seeds? or not problem.in_group)
+  end
+
+  defp of_heartbeats(%{problem: code, peer: peer}, _seeds?),
+    do: Finding.new(code, node: peer.name)
 
   defp of_hidden([]), do: []
 
@@ -131,13 +137,24 @@ defmodule NativeGossip.Diagnosis.Rules do
   end
 
   @doc "Adds that no other node is heard, unless a finding already explains why."
-  @spec add_alone([Finding.t()], Status.t()) :: [Finding.t()]
-  def add_alone(findings, status) do
+  @spec add_alone([Finding.t()], Status.t(), seeds? :: boolean) :: [Finding.t()]
+  def add_alone(findings, status, seeds?) do
     # The core counts the fallback broadcasts that aren't meant for this node, but doesn't report them.
     broadcasts? = status.counters.cluster > 0 and not is_map_key(status.last_refused, :cluster)
-    alone = Finding.new(:alone, broadcasts_refused?: broadcasts?)
-    if Enum.all?(findings, &advice?/1), do: [alone | findings], else: findings
+
+    facts = [
+      broadcasts_refused?: broadcasts?,
+      local_only?: Enum.any?(findings, &(&1.code == :local_only)),
+      loopback_only?: not seeds? and only_loopback?(status.memberships)
+    ]
+
+    if Enum.all?(findings, &advice?/1),
+      do: [Finding.new(:alone, facts) | findings],
+      else: findings
   end
+
+  defp only_loopback?([%{address: address}]) when address != nil, do: Address.loopback?(address)
+  defp only_loopback?(_none_or_several), do: false
 
   @doc "Whether a finding is about the setup, and doesn't keep nodes from meeting by itself."
   @spec advice?(%{:code => atom, :level => atom, optional(atom) => term}) :: boolean

@@ -27,7 +27,7 @@ defmodule NativeGossip.Doctor.Findings do
       ])
 
     alone? = alone?(facts)
-    all = if alone?, do: Rules.add_alone(all, facts.status), else: all
+    all = if alone?, do: Rules.add_alone(all, facts.status, facts.options.seeds > 0), else: all
     {notes, findings} = all |> Finding.sort() |> Enum.split_with(&note?(&1, alone?))
 
     cond do

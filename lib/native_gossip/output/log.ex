@@ -132,5 +132,8 @@ defmodule NativeGossip.Output.Log do
   defp advice(%{alive: false}), do: ". This node has no name, so it starts alone"
   defp advice(%{on_timeout: :fail}), do: ". The start fails"
   defp advice(%{heard: _}), do: ". Starting anyway; see NativeGossip.status/1 for the cause"
-  defp advice(_fields), do: ". The topology isn't running: start Cluster.Supervisor first"
+
+  defp advice(_fields),
+    do:
+      ". The topology isn't running: put the child NativeGossip, or Cluster.Supervisor, before Await"
 end

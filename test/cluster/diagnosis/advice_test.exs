@@ -93,4 +93,28 @@ defmodule NativeGossip.Cluster.Diagnosis.AdviceTest do
     assert Lan.warnings(without) == []
     refute :no_seeds in Enum.map(Lan.status(with_seeds).findings, & &1.code)
   end
+
+  test "a node that only uses the loopback says so when it is alone", %{network: network} do
+    start = &(network |> Lan.host(&1) |> Lan.room() |> Lan.child([port: 4000 + &1] ++ &2))
+    with_secret = start.(1, multicast_if: "127.0.0.1")
+    without = start.(2, secret: nil)
+    with_seeds = start.(3, multicast_if: "127.0.0.1", seeds: ["10.77.0.99"])
+    on_the_lan = start.(4, [])
+
+    assert await_fix(with_secret, :alone) =~ ~r/only uses the loopback.*multicast_if/
+    assert await_fix(without, :alone) =~ "Without a secret"
+    refute Enum.join(Lan.lines(without)) =~ "multicast_if"
+    for beam <- [with_seeds, on_the_lan], do: refute(await_fix(beam, :alone) =~ "loopback")
+  end
+
+  test "a closed epmd port is blamed on the flag that resolve lacks", %{network: network} do
+    # On any OTP, this flag keeps our epmd module out.
+    [one, _other] =
+      for host <- Enum.map(1..2, &Lan.host(network, &1)) do
+        Filter.drop_tcp(host, 4369)
+        host |> Lan.beam(args: ~w(-epmd_module erl_epmd -kernel net_setuptime 2)) |> Lan.child()
+      end
+
+    assert await_fix(one, :epmd_filtered) =~ ~r/-epmd_module Elixir.NativeGossip.Epmd.*firewalls/
+  end
 end

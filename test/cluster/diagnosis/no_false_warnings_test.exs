@@ -58,6 +58,7 @@ defmodule NativeGossip.Cluster.Diagnosis.NoFalseWarningsTest do
     cable.("down")
     findings = fn -> Beam.call(List.last(beams), NativeGossip, :status, [:lan]).findings end
     Await.until("it is missed", findings, &match?([%{code: :fell_silent}], &1))
+    refute hd(findings.()).fix =~ "seeds"
     connected = fn -> Enum.map(beams, &length(Beam.connected(&1))) end
     Await.until("ticks time out", connected, &(&1 == [0, 1, 1]), within: 120_000)
     assert Lan.lines(hd(beams), :warning) != []

@@ -69,6 +69,7 @@ defmodule NativeGossip.Cluster.Discovery.SeedsTest do
     lead(file, "10.77.0.3")
     look_up(first)
     Await.until("it warns", fn -> Lan.warnings(first) end, &(&1 == [:fell_silent]))
+    assert "#{Lan.status(first)}" =~ "share the UDP port"
   end
 
   test "a host that can't send multicast has no warning while seeds reach its peers", %{
