@@ -81,6 +81,11 @@ defmodule NativeGossip.Dev.Network.Filter do
   def drop_tcp(host, port),
     do: add_rules(host, :drops, input: "iifname != lo tcp dport #{port} drop")
 
+  @doc "The host rejects TCP from others to this port."
+  @spec close_port(Host.t(), :inet.port_number()) :: :ok
+  def close_port(host, port),
+    do: add_rules(host, :refuse, input: "iifname != lo tcp dport #{port} reject with tcp reset")
+
   @doc "Packets of more than 1400 bytes don't reach the host, and their sender gets no error."
   @spec drop_large(Host.t()) :: :ok
   def drop_large(host),

@@ -91,6 +91,28 @@ defmodule NativeGossip.Cluster.Application.MnesiaTest do
     assert keys(start_all(hosts), :disc) == [[1, 2, 3], [1, 2, 3]]
   end
 
+  test "a third node, or one with another folder, looks healthy and has no tables", context do
+    %{hosts: [_, {host, folder}], beams: [one, other]} = context
+    stop(other)
+    strangers = start_all([{host, folder <> "b"}, {Lan.host(context.network, 3), folder <> "c"}])
+    Mesh.await([one | strangers])
+
+    assert Beam.call_all(strangers, :mnesia, :system_info, [:tables]) == [[:schema], [:schema]]
+    assert Enum.flat_map(strangers, &Lan.warnings/1) == []
+  end
+
+  test "the node that stopped first can't start alone", context do
+    %{hosts: [first_host, _], beams: [one, other]} = context
+    stop(one)
+    write(other, 1)
+    stop(other)
+
+    assert {:error, {:my_app, reason}} =
+             Beam.call(boot(first_host), Application, :ensure_all_started, [:my_app])
+
+    assert inspect(reason) =~ ":timeout"
+  end
+
   test "a Mnesia that started too early is a warning, until its node restarts", context do
     %{hosts: [_, host], beams: [one, other]} = context
     stop(other)

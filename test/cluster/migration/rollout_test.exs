@@ -3,7 +3,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
-  alias NativeGossip.Test.Singleton
+  alias NativeGossip.Test.{Manual, Singleton}
 
   @secret "the secret of this test"
   @child {NativeGossip, cluster: "app", secret: @secret}
@@ -36,6 +36,35 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     |> restart_all(hosts, [moved])
   end
 
+  test "the manual's two children change the label, and keep the cluster whole", %{hosts: hosts} do
+    beams =
+      hosts
+      |> start_all([{NativeGossip, cluster: "my_app", secret: @secret}])
+      |> restart_all(hosts, children("round 1, with both children"))
+      |> restart_all(hosts, children("round 2, with the new child"))
+
+    assert Enum.map(beams, &Lan.status(&1).topology) == [:lan, :lan, :lan]
+  end
+
+  test "two children add a secret on one machine, and keep the cluster whole", %{
+    hosts: [host | _]
+  } do
+    [{NativeGossip, old}, new] = children("round 1, with both children")
+    without_secret = {NativeGossip, Keyword.put(old, :secret, nil)}
+    start = &add(&1, host, ["-name", "#{&2}@#{host.address}"], &3)
+
+    for children <- [[without_secret], [without_secret, new], [new]],
+        name <- ~w(a b),
+        reduce: [] do
+      [newer, older] ->
+        Beam.stop(older)
+        start.([newer], name, children)
+
+      fewer ->
+        start.(fewer, name, children)
+    end
+  end
+
   test "a rollout from DNS to the child keeps the cluster whole", %{hosts: hosts} do
     hosts
     |> start_all([@by_dns])
@@ -58,6 +87,12 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     [first]
     |> add(two, ~w(-sname app@room2), [@child])
     |> add(three, ~w(-sname app@room3), [@child])
+  end
+
+  defp children(title) do
+    block = Manual.block("docs/upgrading.md", title)
+    code = String.replace(block, ~S|System.get_env("GOSSIP_SECRET")|, inspect(@secret))
+    elem(Code.eval_string("[#{code}]"), 0)
   end
 
   defp start_all(hosts, children) do

@@ -124,8 +124,8 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     # A remote shell needs a terminal.
     shell = open(one, context.pem, ["script", "-qc", "'#{context.program}' remote", "/dev/null"])
     await_output(shell, "iex(app@room1)")
-    Port.command(shell, "Node.list()\n")
-    await_output(shell, ":app@room2")
+    Port.command(shell, ~S|IO.puts("visible: #{inspect(Node.list())}")| <> "\n")
+    await_output(shell, "visible: [:app@room2]")
   end
 
   test "rpc works after a restart by heart", context do
