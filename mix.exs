@@ -12,7 +12,9 @@ defmodule NativeGossip.MixProject do
       version: @version,
       # 1.15.0 drops a project's own compiler from the code path: every `mix compile` after the first fails.
       elixir: "~> 1.14.0 or >= 1.15.1",
-      description: "The gossip strategy of libcluster with its network half in Rust",
+      description:
+        "Replaces libcluster's gossip strategy: nodes on a LAN find each other and reconnect at once, " <>
+          "survive bad packets, and say why when they don't meet",
       # Once the .app file is written, Mix takes a dependency for compiled.
       compilers: List.delete(Mix.compilers(), :app) ++ [:native_gossip, :app],
       elixirc_paths: elixirc_paths(Mix.env()),
