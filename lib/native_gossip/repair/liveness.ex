@@ -8,7 +8,7 @@ defmodule NativeGossip.Repair.Liveness do
   @typedoc """
     * `owner`: the process that runs the connection. A new connection has another one
     * `received`: packets so far
-    * `sent`, `queued`: the bytes that have left the send queue so far, and those that wait in it
+    * `sent`, `queued`: the bytes that the OS has taken so far, and those that wait for it
     * `heard_ms`: the time since the last heartbeat, or nil if that didn't come from the connection's address
   """
   @type t :: %__MODULE__{
@@ -25,7 +25,7 @@ defmodule NativeGossip.Repair.Liveness do
     cond do
       before == nil or before.owner != later.owner -> 0
       later.received != before.received -> 0
-      # A queue only advances if the peer takes data, so that is a sign of life. It may be the only one,
+      # While data is queued, the OS only takes more if the peer does, so that is a sign of life. It may be the only one,
       # because the watchdog's question waits behind the queue.
       before.queued > 0 and later.sent != before.sent -> 0
       later.heard_ms != nil -> min(later.heard_ms, silent_ms)

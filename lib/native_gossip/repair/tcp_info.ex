@@ -62,20 +62,6 @@ defmodule NativeGossip.Repair.TcpInfo do
 
   def parse(_odd), do: nil
 
-  @doc "The bytes that the other host has acknowledged, and those that the OS has yet to send. Nil if it doesn't say."
-  @spec delivery(port) :: {acknowledged :: pos_integer, unsent :: non_neg_integer} | nil
-  def delivery(port) do
-    # An emulator may leave these fields at zero. On a real connection, the handshake has been acknowledged.
-    with {level, option, _size} <- option(),
-         {:ok, [{:raw, _, _, bytes}]} <- :inet.getopts(port, [{:raw, level, option, 148}]),
-         <<_::binary-120, acknowledged::64-native, _::binary-16, unsent::32-native>>
-         when acknowledged > 0 <- bytes do
-      {acknowledged, unsent}
-    else
-      _unknown -> nil
-    end
-  end
-
   @doc "Whether the other host has stopped answering. The host of a frozen node still does."
   @spec unanswered?(t) :: boolean
   def unanswered?(info), do: info.retransmits + info.probes >= @tries_of_a_dead_host

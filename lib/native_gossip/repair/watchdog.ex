@@ -11,7 +11,7 @@ defmodule NativeGossip.Repair.Watchdog do
   use GenServer
 
   alias NativeGossip.{Native, Otp}
-  alias NativeGossip.Repair.{Cut, Liveness, TcpInfo}
+  alias NativeGossip.Repair.{Cut, Liveness}
   alias NativeGossip.Topology.{Distribution, Entry, Loop}
 
   @tick_ms 250
@@ -144,14 +144,7 @@ defmodule NativeGossip.Repair.Watchdog do
 
   defp send_queue(nil), do: {0, 0}
 
-  # The OS only takes more data once a third of its buffer is free, which may take seconds. So its own figures are better.
   defp send_queue(socket) do
-    {taken, waiting} = port_queue(socket)
-    {sent, unsent} = TcpInfo.delivery(socket) || {taken, 0}
-    {sent, waiting + unsent}
-  end
-
-  defp port_queue(socket) do
     case :inet.getstat(socket, [:send_oct, :send_pend]) do
       {:ok, bytes} -> {bytes[:send_oct] - bytes[:send_pend], bytes[:send_pend]}
       {:error, _closed} -> {0, 0}

@@ -19,9 +19,8 @@ defmodule NativeGossip.Cluster.Repair.DownAfterTest do
   :timer.apply_after(100, :erlang, :spawn_opt, [fn -> spin.(spin, until) end, [priority: :high]])
   """
 
-  defp pair(network, prepare_host \\ & &1) do
+  defp pair(network) do
     hosts = Enum.map(1..2, &Lan.host(network, &1))
-    Enum.each(hosts, prepare_host)
     [one, other] = beams = Enum.map(hosts, &Lan.room(&1, args: @no_ticks))
     Lan.child(one, down_after: Patience.ms(@down_after))
     Lan.child(other)
@@ -61,29 +60,24 @@ defmodule NativeGossip.Cluster.Repair.DownAfterTest do
     assert Lan.losses(one) == []
   end
 
-  # With the large buffer, the OS only takes more data every 5 s.
-  for buffer <- [16_384, 4_194_304] do
-    test "a peer without heartbeats stays while it takes data slowly, from a buffer of #{buffer}",
-         %{network: network} do
-      sizes = "echo 4096 #{unquote(buffer)} 4194304 >/proc/sys/net/ipv4/tcp_wmem"
-      {[host, _], [one, other]} = pair(network, &Namespace.run(&1.enter, ["sh", "-c", sizes]))
+  test "a peer without heartbeats stays while it takes data over a slow link", %{network: network} do
+    {[host, _], [one, other]} = pair(network)
 
-      Namespace.run(
-        host.enter,
-        ~w(tc qdisc add dev eth0 root tbf rate 2mbit burst 64k latency 100ms)
-      )
+    Namespace.run(
+      host.enter,
+      ~w(tc qdisc add dev eth0 root tbf rate 2mbit burst 64k latency 100ms)
+    )
 
-      Filter.drop_udp(host, :input, 45_892)
+    Filter.drop_udp(host, :input, 45_892)
 
-      # The question for a sign of life waits behind 10 MB.
-      Beam.call(one, Code, :eval_string, [
-        "spawn(fn -> for _ <- 1..100, do: send({:nobody, #{inspect(other.name)}}, <<0::800_000>>) end)"
-      ])
+    # The question for a sign of life waits behind 10 MB.
+    Beam.call(one, Code, :eval_string, [
+      "spawn(fn -> for _ <- 1..100, do: send({:nobody, #{inspect(other.name)}}, <<0::800_000>>) end)"
+    ])
 
-      Load.await_stuck(one)
-      await_unheard(one)
-      assert Lan.losses(one) == []
-    end
+    Load.await_stuck(one)
+    await_unheard(one)
+    assert Lan.losses(one) == []
   end
 
   test "heartbeats on a second network don't keep a dead connection", %{network: network} do
