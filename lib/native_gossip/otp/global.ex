@@ -38,24 +38,19 @@ defmodule NativeGossip.Otp.Global do
 
   @doc """
   Whether `global` counts this node as part of the cluster. If a dial to it fails, `global` cuts other connections.
-
-  This waits for a `global` that is busy, but returns false if it is blocked. Its answer may then reach the caller later.
+  Returns false if `global` is blocked or far behind.
   """
   @spec expects?(node) :: boolean
   def expects?(node) do
-    or_else(false, fn -> node in await_known(:gen_server.send_request(@server, :get_known)) end)
-  end
+    or_else(false, fn ->
+      request = :gen_server.send_request(@server, :get_known)
 
-  defp await_known(request) do
-    case :gen_server.wait_response(request, @timeout) do
-      {:reply, known} -> known
-      :timeout -> if busy?(), do: await_known(request), else: []
-    end
-  end
+      # A dial must not wait for `global`'s turn. Asking a process for its status gives it one at the caller's priority.
+      _status = Process.info(Process.whereis(@server), :status)
 
-  defp busy? do
-    {:status, status} = Process.info(Process.whereis(@server), :status)
-    status in [:running, :runnable, :garbage_collecting]
+      {:reply, known} = :gen_server.receive_response(request, @timeout)
+      node in known
+    end)
   end
 
   @doc "Each recent report to `global` that one node has lost another."

@@ -4,7 +4,7 @@ defmodule NativeGossip.Resolve.Dialler do
   #
   # It races several *ways* to find them (`t:Route.way/0`). One is always Erlang's own, which resolves the host name and
   # asks epmd, and no way waits long for another. So a node that Erlang can dial without help is still reached as quickly.
-  # The one exception is a TLS dial that would cross the peer's own.
+  # There are two exceptions: a TLS dial that would cross the peer's own waits, and a route that seems sure isn't raced.
   #
   # A node is *heard* if its heartbeats arrive here. Its *place* is what they say about its addresses and its port
   # (`t:Native.place/0`). Nothing here waits for a topology's loop.
@@ -32,10 +32,7 @@ defmodule NativeGossip.Resolve.Dialler do
   # Between two rounds of questions for a node that `global` expects.
   @search_pause 25
 
-  # A dial only waits this long to learn from `global` whether the peer dials too.
-  @introduction_timeout 500
-
-  # Between two looks at whether it still does. A node that joins may wait for all of its peers at once.
+  # How often a dial that waits for its peer's checks that one is still to come. A node that joins may have many such dials.
   @introduction_pause 200
 
   @doc "Returns the endpoint to dial, or `:erlang` if Erlang should resolve the name and ask epmd as usual."
@@ -101,7 +98,7 @@ defmodule NativeGossip.Resolve.Dialler do
   defp outranked?(target) do
     String.ends_with?(Distribution.proto_dist(), "_tls") and
       Atom.to_string(node()) < node_name(target) and
-      Deadline.within(@introduction_timeout, fn -> expected?(target) end) == true
+      expected?(target)
   end
 
   # `global` stops expecting a peer once another node has lost it. No dial will come from there then.
@@ -204,6 +201,7 @@ defmodule NativeGossip.Resolve.Dialler do
     end
   end
 
+  # The race for a node that isn't gone has no search, so this doesn't recurse.
   defp by_new_heartbeat(target) do
     case heard(target) do
       {entry, %{gone: false} = place} -> choose(target, entry, place)

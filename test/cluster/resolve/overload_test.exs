@@ -34,7 +34,7 @@ defmodule NativeGossip.Cluster.Resolve.OverloadTest do
     end
   end
 
-  test "the search for an unheard node goes on although global is late", %{network: network} do
+  test "the search for an unheard node doesn't wait for global's turn", %{network: network} do
     [_, _, there] = hosts = for n <- 1..3, do: Lan.host(network, n)
     Enum.each(hosts, &Filter.drop_multicast/1)
     options = [seeds: ["10.77.0.1"], broadcast_fallback: false]
