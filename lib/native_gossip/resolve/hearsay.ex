@@ -87,5 +87,9 @@ defmodule NativeGossip.Topology.Hearsay do
   # The name by which nodes of all versions call each other.
 
   @spec tell(node :: String.t()) :: {[:inet.ip_address()], :inet.port_number()} | nil
-  defdelegate tell(name), to: NativeGossip.Resolve.Hearsay
+  def tell(name) do
+    # This runs in a process of `:rpc`, and the asker's dial waits for it.
+    Process.flag(:priority, :high)
+    NativeGossip.Resolve.Hearsay.tell(name)
+  end
 end

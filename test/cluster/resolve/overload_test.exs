@@ -44,4 +44,10 @@ defmodule NativeGossip.Cluster.Resolve.OverloadTest do
     {found, starved} = find_starved(one, there)
     assert starved == {:during, found}
   end
+
+  test "a node answers a peer's question at high priority", %{network: network} do
+    beam = start(Lan.host(network, 1), [], [])
+    answer = ~S|NativeGossip.Topology.Hearsay.tell("app@room2"); Process.info(self(), :priority)|
+    assert Beam.call(beam, Code, :eval_string, [answer]) == {{:priority, :high}, []}
+  end
 end
