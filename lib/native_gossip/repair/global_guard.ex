@@ -124,18 +124,18 @@ defmodule NativeGossip.Repair.GlobalGuard do
   defp look(state, entry) do
     case Deadline.within(@answer_ms, &NameExchange.sides/0) do
       {:error, _busy} -> %{state | still?: false}
-      sides -> compare(%{state | seen: sides}, state.seen, entry)
+      sides -> %{compare(state, sides, entry) | seen: sides}
     end
   end
 
   # Only connections that both looks have seen count. Nodes may come and go all day, which is no progress for the others.
-  defp compare(state, earlier, entry) do
-    lasting = Map.filter(state.seen, fn {peer, side} -> same_connection?(earlier[peer], side) end)
+  defp compare(%{seen: earlier} = state, sides, entry) do
+    lasting = Map.filter(sides, fn {peer, side} -> same_connection?(earlier[peer], side) end)
 
-    if lasting == Map.take(earlier, Map.keys(lasting)) do
-      look_closer(%{state | still?: true}, lasting, entry)
-    else
+    if Enum.any?(lasting, fn {peer, side} -> side != earlier[peer] end) do
       %{state | still?: false}
+    else
+      look_closer(%{state | still?: true}, lasting, entry)
     end
   end
 
