@@ -20,8 +20,8 @@ defmodule NativeGossip.Diagnosis.Advice do
     :name_unregistered
   ]
 
-  @needs_flag "For the option resolve, this VM needs the flag -epmd_module Elixir.NativeGossip.Epmd, " <>
-                "in a release in rel/vm.args.eex"
+  @needs_flag "For the option resolve, this VM needs the flag -epmd_module Elixir.NativeGossip.Epmd. " <>
+                "In a release, add it to rel/vm.args.eex. With Mix, also pass -pa _build/dev/lib/native_gossip/ebin"
 
   @shared_options [:port, :multicast_addr, :broadcast_only]
 
@@ -64,7 +64,7 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   # A port means that epmd has answered, or wasn't asked.
   defp by_facts(code, %{resolver: :erl_epmd, port: nil} = facts) when code in @at_epmd do
-    "#{@needs_flag}. Without it, epmd's port must be open. #{by_facts(code, %{facts | resolver: nil})}"
+    "#{@needs_flag}. Without the flag, epmd's port must be open. #{by_facts(code, %{facts | resolver: nil})}"
   end
 
   defp by_facts(code, %{host_family: :inet6}) when code in [:no_interface, :loopback_only] do
