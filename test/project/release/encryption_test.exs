@@ -126,6 +126,10 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     await_output(shell, "iex(app@room1)")
     Port.command(shell, ~S|IO.puts("visible: #{inspect(Node.list())}")| <> "\n")
     await_output(shell, "visible: [:app@room2]")
+
+    # A shell may outlive its terminal, so this ends its VM.
+    Port.command(shell, ":erpc.cast(node(Process.group_leader()), :erlang, :halt, [])\n")
+    assert_receive {^shell, {:exit_status, _status}}
   end
 
   test "rpc works after a restart by heart", context do
