@@ -94,7 +94,7 @@ defmodule NativeGossip.FindingTest do
     end
   end
 
-  test "only a node with resolve and without its flag is told to add that flag" do
+  test "the advice only names the flag for resolve if that is missing" do
     fix = &Probe.finding(result(&1, port: nil, resolver: &2)).fix
 
     for code <- ~w(epmd_refused epmd_filtered host_unreachable name_unresolved name_elsewhere)a do

@@ -15,7 +15,7 @@ defmodule NativeGossip.Diagnosis.Table do
   # Both ends report a mismatch, so the node that is wrong reports it about each healthy one.
   @left_out "Only change the node that is left out"
 
-  # Two releases on one host do that during a blue/green deploy.
+  # During a blue/green deploy, the two releases on a host share their port.
   @shared_port "With seeds, check whether nodes on one host share the UDP port: only one of them gets a seed's packets"
 
   @host [

@@ -142,7 +142,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   defp same_connection?(earlier, side), do: earlier != nil and earlier.id == side.id
 
   defp look_closer(state, sides, entry) do
-    # A peer that exchanges no names stays forgotten, and would get one pair after another for good.
+    # A peer that exchanges no names stays forgotten, so only an alert guard gives it another pair.
     state = if alert?(state), do: watch_forgotten(state, sides, entry), else: state
     for {peer, side} <- sides, pair = state.pairs[peer], do: Pair.look(pair, side)
     %{state | holds: LeakedLock.look(state.holds, entry.topology)}
