@@ -23,6 +23,9 @@ defmodule NativeGossip.Resolve.Dialler do
   # All times are in ms. On a LAN, one way has its outcome before the next one starts.
   @way_head_start 25
 
+  # The rounds of the scheduler that Erlang's way waits for at most: three for the resolver, and two for `:init`.
+  @erlang_turns 5
+
   # The first address may be inside a VPN. It gets enough time to resend a lost packet before the next one is tried.
   @address_head_start 1_200
 
@@ -123,7 +126,7 @@ defmodule NativeGossip.Resolve.Dialler do
     ways =
       Enum.map(Route.ways(place), fn
         :erlang -> fn -> by_epmd(target, lookup) end
-        :heartbeats -> fn -> by_place(target, place, address_or_nil(lookup), accepted) end
+        :heartbeats -> fn -> by_heartbeats(target, place, lookup, accepted) end
         :peers -> fn -> search(target) end
       end)
 
@@ -173,6 +176,20 @@ defmodule NativeGossip.Resolve.Dialler do
 
   defp as_erlang(target) do
     with {:ok, address} <- resolve(target, :infinity), do: ask_epmd(address, target)
+  end
+
+  # Another node may have the port of one that is gone. So that port must not overtake Erlang's way, unless this has no address.
+  defp by_heartbeats(target, place, lookup, accepted) do
+    if place.gone and lookup != {:error, :nxdomain}, do: let_erlang_lead()
+    by_place(target, place, address_or_nil(lookup), accepted)
+  end
+
+  # Erlang's way waits for processes of normal priority. On an overloaded node, its head start only begins after that.
+  defp let_erlang_lead do
+    priority = Process.flag(:priority, :normal)
+    for _turn <- 1..@erlang_turns, do: :erlang.yield()
+    Process.flag(:priority, priority)
+    Process.sleep(@way_head_start)
   end
 
   defp by_place(target, place, named, accepted) do

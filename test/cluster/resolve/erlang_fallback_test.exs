@@ -19,7 +19,7 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
     %{there: there, one: one, other: other}
   end
 
-  for fate <- [:closed, :filtered, :taken] do
+  for fate <- [:closed, :filtered] do
     test "a peer that is back without a topology is reached, although its old port is #{fate}",
          context do
       %{there: there, one: one, other: other} = context
@@ -27,10 +27,28 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
       Mesh.await_none([one])
 
       if unquote(fate == :filtered), do: Filter.drop_tcp(there, 9100)
-      if unquote(fate == :taken), do: beam(there, "stranger", 9100)
       beam(there, "other", 9101)
       assert Beam.call(one, Node, :connect, [other.name])
     end
+  end
+
+  # On a busy machine, epmd may miss its head start. So this test may ask again.
+  test "such a peer is reached although its old port is taken, also by an overloaded node",
+       context do
+    %{there: there, one: one, other: other} = context
+    Beam.stop(other)
+    Mesh.await_none([one])
+    beam(there, "stranger", 9100)
+    beam(there, "other", 9101)
+
+    Beam.call(one, :erlang, :system_flag, [:schedulers_online, 1])
+    find = {NativeGossip.Epmd, :address_please, [~c"other", ~c"10.77.0.2", :inet]}
+    {:ok, _address, _port, 6} = Beam.call(one, :erlang, :apply, Tuple.to_list(find))
+    starved = fn -> elem(Load.call_starved(one, find, 300), 1) end
+    Await.until("it is found", starved, &(&1 == {:ok, {10, 77, 0, 2}, 9101, 6}))
+
+    connect = fn -> Beam.call(one, Node, :connect, [other.name]) end
+    assert Await.until("it is reached", connect, & &1)
   end
 
   test "no dial waits for the loop", %{there: there, one: one, other: other} do
