@@ -36,7 +36,10 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
   test "such a peer is reached although its old port is taken, also by an overloaded node",
        context do
     %{there: there, one: one, other: other} = context
-    Beam.stop(other)
+
+    # Only a goodbye surely marks it as gone: the last heartbeat of a killed node may be read after its loss.
+    Await.until("it is heard", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
+    Load.await_stop(other)
     Mesh.await_none([one])
     beam(there, "stranger", 9100)
     beam(there, "other", 9101)
