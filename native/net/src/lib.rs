@@ -12,6 +12,8 @@ mod poller;
 mod socket;
 mod sys;
 mod system_network;
+#[cfg(test)]
+mod test_support;
 
 pub use driver::Driver;
 pub use handle::{Command, Handle};

@@ -77,7 +77,10 @@ mod tests {
     use native_gossip_core::{InterfaceSelection, NetworkConfig};
 
     use super::*;
-    use crate::socket;
+    use crate::{
+        socket,
+        test_support::{flush_loopback, free_port},
+    };
 
     /// As many as Linux receives by one call.
     const MANY: usize = 64;
@@ -86,7 +89,7 @@ mod tests {
     /// A socket that receives, one that sends, and the address of the first.
     fn sockets() -> (UdpSocket, std::net::UdpSocket, SocketAddr) {
         let config = NetworkConfig {
-            port: 0,
+            port: free_port(),
             if_addr: LOCAL,
             multicast_if: InterfaceSelection::Routed,
             multicast_addr: [233, 252, 1, 36].into(),
@@ -107,6 +110,7 @@ mod tests {
         headers: &mut Headers,
         most: usize,
     ) -> (Vec<Vec<usize>>, Vec<RecvMeta>) {
+        flush_loopback();
         let (mut receiver, mut batches, mut metas) = (Receiver::new(), Vec::new(), Vec::new());
         loop {
             let has_more = match receiver.receive(socket, headers, most) {

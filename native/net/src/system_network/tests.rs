@@ -6,6 +6,7 @@ use std::{
 use native_gossip_core::InterfaceSelection;
 
 use super::*;
+use crate::test_support::{DEADLINE, free_port};
 
 fn network(loopback: IpAddr) -> SystemNetwork {
     let group: IpAddr = match loopback {
@@ -27,7 +28,7 @@ fn network(loopback: IpAddr) -> SystemNetwork {
 }
 
 fn call_error(network: &mut SystemNetwork) -> (SocketAddr, SystemError) {
-    let deadline = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + DEADLINE;
     loop {
         if let Some(error) = network.next_call_error() {
             return error;
@@ -42,8 +43,7 @@ fn an_error_names_the_seed_that_is_not_reached_and_prevents_no_heartbeat_to_othe
     for loopback in [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()] {
         let mut network = network(loopback);
         let address = |socket: &UdpSocket| socket.local_addr().expect("an address");
-        // Its socket is dropped, so that the system refuses packets at once.
-        let closed = address(&UdpSocket::bind((loopback, 0)).expect("a socket"));
+        let closed = SocketAddr::new(loopback, free_port());
         let listener = UdpSocket::bind((loopback, 0)).expect("a socket");
         for _ in 0..10 {
             network.send_call(b"lost", closed).expect("sent");

@@ -13,11 +13,10 @@ use native_gossip_core::{
 };
 use native_gossip_net::{Driver, Handle};
 
+use crate::test_support::{DEADLINE, flush_loopback, free_port};
+
 /// Whether the system reports by which interface a datagram came.
 const TELLS_INTERFACES: bool = cfg!(all(target_os = "linux", not(feature = "portable")));
-
-/// How long a test waits before it fails.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 
 #[derive(Debug, PartialEq)]
 pub(crate) enum Told {
@@ -119,15 +118,7 @@ impl Node {
     }
 
     pub(crate) fn wait_for_echo(&self) {
-        self.wait_for_count("echo", |counters| counters.returned);
-    }
-
-    pub(crate) fn wait_for_count(&self, what: &str, count: impl Fn(&Counters) -> u64) {
-        let deadline = Instant::now() + DEADLINE;
-        while count(&self.handle.counters()) == 0 {
-            assert!(Instant::now() < deadline, "no {what} in {:?}", self.handle.counters());
-            thread::yield_now();
-        }
+        wait_until(&self.handle, |counters| counters.returned > 0);
     }
 }
 
@@ -143,10 +134,21 @@ pub(crate) fn peer(name: &str) -> Told {
     Told::Peer(name.into())
 }
 
-/// A port that nobody else uses.
-pub(crate) fn free_port() -> u16 {
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).expect("a free port");
-    socket.local_addr().expect("an address").port()
+/// Waits until the counters of a driver on another thread meet a condition.
+#[track_caller]
+pub(crate) fn wait_until(handle: &Handle, condition: impl Fn(&Counters) -> bool) {
+    let deadline = Instant::now() + DEADLINE;
+    while !condition(&handle.counters()) {
+        assert!(Instant::now() < deadline, "{:?}", handle.counters());
+        thread::sleep(Duration::from_millis(1));
+    }
+}
+
+/// Sends a datagram and waits for its arrival, so that a flood doesn't overflow the queue that all tests share.
+pub(crate) fn deliver(datagram: &[u8], net: &NetworkConfig) {
+    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a socket");
+    socket.send_to(datagram, (Ipv4Addr::LOCALHOST, net.port)).expect("sent");
+    flush_loopback();
 }
 
 pub(crate) fn multicast() -> NetworkConfig {
