@@ -1,10 +1,15 @@
 defmodule NativeGossip.Dev.FreePort do
   @moduledoc """
-  Free ports that no other caller in this VM gets, and that the system doesn't give to sockets without a port of their own.
+  Free ports that no other caller gets, and that the system doesn't give to sockets without a port of their own.
+
+  A port isn't bound until its test needs it, and several VMs may run tests at once. So each VM reserves a block of ports, by
+  listening on the first one.
   """
 
-  # The ephemeral ports of Linux begin at 32768.
-  @ports 10_000..32_000
+  @block_size 500
+
+  # The ports of the Rust tests begin at 30000, and the ephemeral ones of Linux at 32768.
+  @blocks 10_000..29_999//@block_size
 
   @spec udp :: :inet.port_number()
   def udp, do: free(&:gen_udp.open/1, &:gen_udp.close/1)
@@ -13,9 +18,8 @@ defmodule NativeGossip.Dev.FreePort do
   def tcp, do: free(&:gen_tcp.listen(&1, []), &:gen_tcp.close/1)
 
   defp free(open, close) do
-    # VMs that run at the same time begin at different places.
-    number = System.unique_integer([:positive, :monotonic]) + 97 * String.to_integer(System.pid())
-    port = Enum.at(@ports, rem(number, Enum.count(@ports)))
+    _started_or_running = Agent.start(fn -> [] end, name: __MODULE__)
+    port = Agent.get_and_update(__MODULE__, &take/1, :infinity)
 
     case open.(port) do
       {:ok, socket} ->
@@ -24,6 +28,16 @@ defmodule NativeGossip.Dev.FreePort do
 
       {:error, _reason} ->
         free(open, close)
+    end
+  end
+
+  defp take([port | rest]), do: {port, rest}
+  defp take([]), do: take(Enum.find_value(@blocks, &reserve/1) || raise("no ports are free"))
+
+  defp reserve(first) do
+    case :gen_tcp.listen(first, ip: :loopback) do
+      {:ok, _held_by_the_agent} -> Enum.to_list((first + 1)..(first + @block_size - 1))
+      {:error, _reason} -> nil
     end
   end
 end
