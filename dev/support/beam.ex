@@ -66,6 +66,9 @@ defmodule NativeGossip.Dev.Beam do
     _ = call(beam, :code, :ensure_modules_loaded, [@for_topologies ++ List.wrap(known)])
     before = call(beam, :erlang, :loaded, [])
 
+    # Logger would bring this handler back when the node stops. A process of `:peer` may log its own end after the
+    # handler's, and the VM then complains on our terminal.
+    :ok = call(beam, :logger, :remove_handler, [:default])
     {:ok, _} = call(beam, :application, :ensure_all_started, [:elixir])
     {:ok, _} = call(beam, Application, :ensure_all_started, [:logger])
     :ok = call(beam, LogKeeper, :start, [])
