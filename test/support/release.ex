@@ -4,10 +4,16 @@ defmodule NativeGossip.Test.Release do
 
   The environment of every call is one that `environment/3` returned.
   """
-  alias NativeGossip.Dev.{Await, Epmd, OsProcess}
+  import ExUnit.Assertions, only: [flunk: 1]
+  import ExUnit.Callbacks, only: [on_exit: 1]
+
+  alias NativeGossip.Dev.{Await, Epmd, OsProcess, Patience}
 
   @project Path.expand("../project/neighbour", __DIR__)
   @stand_in Path.expand("../stand_ins/libcluster", __DIR__)
+
+  # On a busy machine, Erlang alone can take half a minute to stop.
+  @deadline_ms 120_000
 
   @type environment :: [{String.t(), String.t()}]
 
@@ -48,19 +54,71 @@ defmodule NativeGossip.Test.Release do
     ]
   end
 
-  @doc "Starts a node in the foreground. It does not end with its caller, who has to end it by its id."
-  @spec start(Path.t(), environment) :: port
-  def start(release, environment) do
-    OsProcess.open(program(release), ["start"], environment, [:stderr_to_stdout])
+  @doc "Runs a command until the test ends. Its output and its exit status go to the mailbox of the test."
+  @spec open([String.t()], environment) :: port
+  def open([program | arguments], environment) do
+    environment = [{"ERL_CRASH_DUMP_SECONDS", "0"} | environment]
+    port = OsProcess.open(program, arguments, environment, [:stderr_to_stdout])
+
+    with {:os_pid, os_pid} <- Port.info(port, :os_pid) do
+      on_exit(fn ->
+        # Its output is closed by now, and OTP 28 hangs if it logs anything more.
+        OsProcess.kill(os_pid)
+        await_stopped(os_pid)
+      end)
+    end
+
+    port
   end
+
+  @doc "What a command has printed so far."
+  @spec output(port) :: String.t()
+  def output(port), do: for({^port, {:data, text}} <- mailbox(), into: "", do: text)
+
+  @doc """
+  Waits like `NativeGossip.Dev.Await.until/4`, but fails as soon as a command of this test has ended, unless `await_exit/1`
+  has expected that. A failure shows what the commands have printed.
+  """
+  @spec await(String.t(), (... -> value), (value -> as_boolean(term))) :: value when value: term
+  def await(what, probe, accept?) do
+    Await.until(what, probe, &(accept?.(&1) || flunk_if_ended(what)), within: @deadline_ms)
+  rescue
+    error in Await.TimeoutError ->
+      outputs = for {port, {:data, _text}} <- mailbox(), uniq: true, do: output(port)
+      flunk(Enum.join([error.message | outputs], "\n\nA command has printed:\n"))
+  end
+
+  defp flunk_if_ended(what) do
+    receive do
+      {port, {:exit_status, status}} ->
+        flunk("waited until #{what}, but a command ended with status #{status}:\n#{output(port)}")
+    after
+      0 -> false
+    end
+  end
+
+  defp mailbox, do: elem(Process.info(self(), :messages), 1)
+
+  @doc "Waits until a command has ended, and returns its exit status."
+  @spec await_exit(port) :: non_neg_integer
+  def await_exit(port) do
+    receive do
+      {^port, {:exit_status, status}} -> status
+    after
+      Patience.ms(@deadline_ms) -> flunk("a command didn't end:\n#{output(port)}")
+    end
+  end
+
+  @doc "Starts a node in the foreground."
+  @spec start(Path.t(), environment) :: port
+  def start(release, environment), do: open([program(release), "start"], environment)
 
   @doc "The same where nothing can be written into the release, which needs root."
   @spec start_read_only(Path.t(), environment) :: port
   def start_read_only(release, environment) do
     script = ~S(mount --bind "$1" "$1" && mount -o remount,ro,bind "$1" && exec "$2" start)
     arguments = ["--mount", "sh", "-ec", script, "sh", release, program(release)]
-    unshare = System.find_executable("unshare")
-    OsProcess.open(unshare, arguments, environment, [:stderr_to_stdout])
+    open([System.find_executable("unshare") | arguments], environment)
   end
 
   @doc "What the node prints of an expression, and the exit status of asking it."
@@ -74,10 +132,10 @@ defmodule NativeGossip.Test.Release do
   @spec stop(Path.t(), environment) :: :ok
   def stop(release, environment), do: run!(program(release), ["stop"], env: environment)
 
-  @doc "Waits until a node has stopped. On a busy machine, Erlang alone can take half a minute for that."
+  @doc "Waits until a node has stopped."
   @spec await_stopped(OsProcess.id()) :: false
   def await_stopped(os_pid) do
-    Await.until("it has stopped", fn -> OsProcess.alive?(os_pid) end, &not/1, within: 120_000)
+    Await.until("it has stopped", fn -> OsProcess.alive?(os_pid) end, &not/1, within: @deadline_ms)
   end
 
   @doc "The release's script. Beside it lies that of Windows."

@@ -6,7 +6,7 @@ defmodule NativeGossip.Project.Release.DiscoveryTest do
 
   @moduletag :slow
 
-  alias NativeGossip.Dev.{Await, Epmd, FreePort, OsProcess}
+  alias NativeGossip.Dev.{Epmd, FreePort}
   alias NativeGossip.Test.{Release, Requirement}
 
   setup_all do
@@ -31,10 +31,8 @@ defmodule NativeGossip.Project.Release.DiscoveryTest do
     await_met(nodes)
 
     for %{release: release, environment: environment, port: port} <- nodes do
-      {:os_pid, os_pid} = Port.info(port, :os_pid)
       Release.stop(release, environment)
-      Release.await_stopped(os_pid)
-      assert_receive {^port, {:exit_status, 0}}
+      assert Release.await_exit(port) == 0
     end
   end
 
@@ -75,14 +73,6 @@ defmodule NativeGossip.Project.Release.DiscoveryTest do
     environment = environment ++ Keyword.get(options, :environment, [])
     start = Keyword.get(options, :start, &Release.start/2)
     port = start.(release, environment)
-    {:os_pid, os_pid} = Port.info(port, :os_pid)
-
-    on_exit(fn ->
-      # Its output is closed by now, and OTP 28 hangs if it logs anything more.
-      OsProcess.kill(os_pid)
-      Await.until("#{name} has ended", fn -> OsProcess.alive?(os_pid) end, &not/1)
-    end)
-
     %{name: name, release: release, environment: environment, port: port}
   end
 
@@ -94,17 +84,10 @@ defmodule NativeGossip.Project.Release.DiscoveryTest do
   defp await_connected(%{name: name, release: release, environment: environment}, others) do
     others = inspect(Enum.map(others, &String.to_atom/1))
 
-    Await.until(
+    Release.await(
       "#{name} is connected to #{others}",
-      fn -> {Release.rpc(release, "Node.list()", environment), said()} end,
-      fn {answer, _} -> answer == {others, 0} end,
-      within: 60_000
+      fn -> Release.rpc(release, "Node.list()", environment) end,
+      &(&1 == {others, 0})
     )
-  end
-
-  # What the nodes have printed so far, which stays in the mailbox.
-  defp said do
-    {:messages, messages} = Process.info(self(), :messages)
-    for {port, {:data, text}} when is_port(port) <- messages, into: "", do: text
   end
 end

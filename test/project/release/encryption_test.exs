@@ -2,9 +2,9 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
   @moduledoc "The recipe of `docs/encryption.md`, as it stands there, in a release on several hosts."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Lan, OsProcess, Patience}
+  alias NativeGossip.Dev.{Beam, Lan, OsProcess}
   alias NativeGossip.Dev.Network.Host
-  alias NativeGossip.Test.{Capture, Manual, Release}
+  alias NativeGossip.Test.{Build, Capture, Manual, Release}
 
   @page "docs/encryption.md"
   @cookie "the-cookie-of-this-test"
@@ -70,13 +70,7 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     ]
   end
 
-  defp open(host, pem, command) do
-    [enter | arguments] = host.enter ++ command
-    port = OsProcess.open(enter, arguments, environment(host, pem), [:stderr_to_stdout])
-    {:os_pid, os_pid} = Port.info(port, :os_pid)
-    on_exit(fn -> OsProcess.kill(os_pid) end)
-    port
-  end
+  defp open(host, pem, command), do: Release.open(host.enter ++ command, environment(host, pem))
 
   defp run(context, host, pem, arguments) do
     [enter | arguments] = host.enter ++ [context.program | arguments]
@@ -85,22 +79,22 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
 
   defp await_rpc(context, host, pem, code, text) do
     ask = fn -> elem(run(context, host, pem, ["rpc", "IO.puts(#{code})"]), 0) end
-    Await.until("#{code} has #{inspect(text)}", ask, &(&1 =~ text), within: 120_000)
+    Release.await("#{code} has #{inspect(text)}", ask, &(&1 =~ text))
   end
 
-  defp output(port) do
-    receive do
-      {^port, {:data, text}} -> text <> output(port)
-    after
-      0 -> ""
-    end
+  defp boot(context, host) do
+    port = open(host, context.pem, [context.program, "start"])
+    await_booted(context, host)
+    port
   end
 
-  defp await_output(port, text, seen \\ "") do
-    unless seen =~ text do
-      assert_receive {^port, {:data, more}}, Patience.ms(120_000), "no #{text} in: #{seen}"
-      await_output(port, text, seen <> more)
-    end
+  # A node answers before its applications have started.
+  defp await_booted(context, host) do
+    await_rpc(context, host, context.pem, "inspect(:init.get_status())", "{:started, :started}")
+  end
+
+  defp await_output(port, text) do
+    Release.await("it prints #{text}", fn -> Release.output(port) end, &(&1 =~ text))
   end
 
   test "two hosts connect, rpc and remote work, and a capture shows no message", context do
@@ -129,26 +123,34 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
 
     # A shell may outlive its terminal, so this ends its VM.
     Port.command(shell, ":erpc.cast(node(Process.group_leader()), :erlang, :halt, [])\n")
-    assert_receive {^shell, {:exit_status, _status}}
+    Release.await_exit(shell)
   end
 
   test "rpc works after a restart by heart", context do
     host = host(context, 1)
-    {_, 0} = run(context, host, context.pem, ["daemon"])
 
     os_pid = fn ->
       answer = await_rpc(context, host, context.pem, "System.pid()", ~r/\A\d+\n\z/)
       String.to_integer(String.trim(answer))
     end
 
+    # If the release can't boot, this shows why. A daemon would print nothing, and heart would restart it forever.
+    foreground = boot(context, host)
+    {:os_pid, id} = Port.info(foreground, :os_pid)
+    OsProcess.kill(id)
+    Release.await_exit(foreground)
+
+    {_, 0} = run(context, host, context.pem, ["daemon"])
     first = os_pid.()
     OsProcess.kill(first)
+    Release.await_stopped(first)
     second = os_pid.()
     assert second != first
 
     one_flag = ~S|:init.get_argument(:proto_dist) == {:ok, [[~c"inet_tls"]]}|
     await_rpc(context, host, context.pem, one_flag, "true")
 
+    await_booted(context, host)
     {_, 0} = run(context, host, context.pem, ["stop"])
     Release.await_stopped(second)
   end
@@ -170,8 +172,10 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     shell = open(host, context.pem, ["script", "-qc", "#{flags}; #{console}", "/dev/null"])
     await_output(shell, "iex(app@room1)")
 
-    task = open(host, context.pem, ["env", "MIX_ENV=test", "sh", "-c", "#{flags}; #{map}"])
-    await_output(task, "lan: 1 node, 1 answered")
+    build = for {name, value} <- Build.copy(context.folder), do: "#{name}=#{value}"
+    task = open(host, context.pem, ["env" | build] ++ ["sh", "-c", "#{flags}; #{map}"])
+    Release.await_exit(task)
+    assert Release.output(task) =~ "lan: 1 node, 1 answered"
   end
 
   # These check nothing themselves, so only the recipe can refuse them.
@@ -186,8 +190,7 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
 
   test "only the same file with TLS 1.3 is let in, whichever side dials", context do
     host = host(context, 1)
-    open(host, context.pem, [context.program, "start"])
-    await_rpc(context, host, context.pem, "node()", "app@room1")
+    boot(context, host)
 
     [control | refused] = [
       stranger(context, host, "control", certfile: context.pem),
@@ -226,8 +229,8 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     assert await_rpc(context, one, context.pem, status, ~r/\[tls_here\].*room3/) =~
              "0 peers connected"
 
-    log = Enum.map_join(ports, &output/1)
-    assert log =~ "[tls_both]"
+    logs = fn -> Enum.map_join(ports, &Release.output/1) end
+    log = Release.await("the finding is logged", logs, &(&1 =~ "[tls_both]"))
     [_begin, key | _] = String.split(File.read!(context.pem), "\n")
     refute String.contains?(log, [key, "PrivateKey", @cookie])
   end

@@ -2,7 +2,7 @@ defmodule NativeGossip.Project.Release.MnesiaTest do
   @moduledoc "The manual's recipe for Mnesia in a release on two hosts, from its first start."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Lan, OsProcess}
+  alias NativeGossip.Dev.Lan
   alias NativeGossip.Test.{Manual, Release}
 
   @moduletag :tmp_dir
@@ -63,7 +63,6 @@ defmodule NativeGossip.Project.Release.MnesiaTest do
   defp describe_node(host, program, folder) do
     environment = [
       {"ERL_AFLAGS", ~s(-start_epmd false -mnesia dir '"#{folder}/#{host.number}"')},
-      {"ERL_CRASH_DUMP_SECONDS", "0"},
       {"GOSSIP_SECRET", "the secret of this test"},
       {"RELEASE_DISTRIBUTION", "name"},
       {"RELEASE_NODE", "app@#{host.address}"}
@@ -79,26 +78,18 @@ defmodule NativeGossip.Project.Release.MnesiaTest do
   end
 
   defp start(nodes) do
-    ids =
-      for node <- nodes do
-        port =
-          OsProcess.open(node.enter, node.arguments ++ ["start"], node.environment, [
-            :stderr_to_stdout
-          ])
-
-        {:os_pid, id} = Port.info(port, :os_pid)
-        on_exit(fn -> OsProcess.kill(id) end)
-        id
-      end
+    ports =
+      for node <- nodes,
+          do: Release.open([node.enter | node.arguments] ++ ["start"], node.environment)
 
     ready =
       "Node.list() != [] and List.keymember?(Application.started_applications(), :my_app, 0)"
 
     for node <- nodes do
-      Await.until("it is ready", fn -> rpc(node, ready) end, &(&1 == "true"), within: 120_000)
+      Release.await("it is ready", fn -> rpc(node, ready) end, &(&1 == "true"))
     end
 
-    ids
+    ports
   end
 
   defp rpc(node, code) do
@@ -111,7 +102,7 @@ defmodule NativeGossip.Project.Release.MnesiaTest do
       %{network: network, tmp_dir: folder} = context
       program = make(folder, unquote(variant))
       [one, other] = for n <- 1..2, do: describe_node(Lan.host(network, n), program, folder)
-      [_, id] = start([one, other])
+      [_, port] = start([one, other])
 
       create_schema = Manual.block(@page, "once, in bin/my_app remote")
       assert rpc(one, create_schema) == ":ok"
@@ -120,7 +111,7 @@ defmodule NativeGossip.Project.Release.MnesiaTest do
       assert rpc(one, create_schema) == "{:error, :tables_exist}"
 
       rpc(other, "Process.exit(Process.whereis(:mnesia_sup), :kill)")
-      Release.await_stopped(id)
+      Release.await_exit(port)
       assert rpc(one, ":mnesia.dirty_write({:orders, 1, 0})") == ":ok"
 
       start([other])
