@@ -1,6 +1,9 @@
 defmodule NativeGossip.Test.Formatter do
   @moduledoc """
-  ExUnit's own formatter, and a line for each reason why tests didn't run.
+  ExUnit's own formatter, with three additions: the running tests whenever the output stalls, a line for each reason why
+  tests didn't run, and a command for each failed test.
+
+  If `TEST_SUMMARY` names a file, the summary is appended to it, so that `bin/test` can print it when all tests have ended.
 
   With `FAIL_ON_SKIP=true`, a skipped test fails the run. The exception is one that needs the real libcluster, which is only
   missing where Hex is.
@@ -10,16 +13,54 @@ defmodule NativeGossip.Test.Formatter do
   alias ExUnit.CLIFormatter
   alias NativeGossip.Test.Requirement
 
+  @longest_silence_ms 20_000
+
   @impl true
   def init(options) do
     {:ok, cli} = CLIFormatter.init(options)
-    {:ok, %{cli: cli, inner_loop?: :slow in options[:exclude], excluded: 0, skipped: []}}
+
+    state = %{
+      cli: cli,
+      seed: options[:seed],
+      inner_loop?: :slow in options[:exclude],
+      running: %{},
+      excluded: 0,
+      skipped: [],
+      failed: []
+    }
+
+    {:ok, state}
   end
 
   @impl true
   def handle_cast(event, state) do
+    if match?({:suite_finished, _times}, event), do: redirect(System.get_env("TEST_SUMMARY"))
     {:noreply, cli} = CLIFormatter.handle_cast(event, state.cli)
-    {:noreply, note(event, %{state | cli: cli})}
+    state = note(event, %{state | cli: cli, running: track(event, state.running)})
+    {:noreply, state, @longest_silence_ms}
+  end
+
+  @impl true
+  def handle_info(:timeout, state) do
+    IO.puts(for {_module, place} <- state.running, do: "\nStill running: #{place}")
+    {:noreply, state, @longest_silence_ms}
+  end
+
+  defp redirect(nil), do: true
+  defp redirect(file), do: Process.group_leader(self(), File.open!(file, [:append, :utf8]))
+
+  defp track({:module_started, module}, running), do: Map.put(running, module.name, place(module))
+  defp track({:test_started, test}, running), do: Map.put(running, test.module, place(test))
+  defp track({:module_finished, module}, running), do: Map.delete(running, module.name)
+  defp track(_event, running), do: running
+
+  defp place(%ExUnit.TestModule{file: file}), do: Path.relative_to_cwd(file)
+  defp place(%ExUnit.Test{tags: tags}), do: "#{Path.relative_to_cwd(tags.file)}:#{tags.line}"
+
+  # A module fails in its `setup_all`.
+  defp note({event, %{state: {:failed, _failures}} = test_or_module}, state)
+       when event in [:test_finished, :module_finished] do
+    %{state | failed: [place(test_or_module) | state.failed]}
   end
 
   defp note({:test_finished, %{state: {:excluded, _filter}}}, state) do
@@ -37,6 +78,10 @@ defmodule NativeGossip.Test.Formatter do
 
     for {reason, count} <- Enum.frequencies(state.skipped) do
       IO.puts("Skipped #{count}: #{reason}.")
+    end
+
+    for place <- state.failed |> Enum.uniq() |> Enum.sort() do
+      IO.puts("Failed: bin/test #{place} --seed #{state.seed}")
     end
 
     missed? = Enum.any?(state.skipped, &(&1 != Requirement.real_libcluster()))
