@@ -65,6 +65,7 @@ defmodule NativeGossip.Test.StrategyCase do
 
       # Does it twice, and the second time without an atom: at first what is loaded and logged may need some.
       def without_atoms(do_it) do
+        load_modules()
         do_it.()
         Logger.flush()
         atoms = :erlang.system_info(:atom_count)
@@ -109,6 +110,15 @@ defmodule NativeGossip.Test.StrategyCase do
     counters = fn -> NativeGossip.counters(strategy) end
     %{} = Await.until("it hears", counters, &(&1.echoed > 0))
     strategy
+  end
+
+  @doc "Loads all code that may run while a test counts atoms. Events are logged up to seconds after their packets."
+  @spec load_modules :: :ok
+  def load_modules do
+    applications = ~w(kernel stdlib elixir logger ex_unit telemetry libcluster native_gossip)a
+
+    :ok =
+      :code.ensure_modules_loaded(Enum.flat_map(applications, &Application.spec(&1, :modules)))
   end
 
   @doc "Whose incarnation signed a packet."

@@ -144,6 +144,7 @@ defmodule NativeGossip.Strategy.RequiredSignaturesTest do
     count = Amount.from_env("FORGED_PACKETS", 2_000)
     strategy = start(port, authentication: :required)
     # What is loaded, or logged for the first time, may need an atom.
+    load_modules()
     warm_up = 500
     judged(context, strategy, Enum.map(1..warm_up, &forgery/1))
     Logger.flush()
