@@ -5,6 +5,8 @@ defmodule NativeGossip.Dev.OsProcess do
   Read from `/proc`, which does not ask the process: a VM whose schedulers hang is still counted.
   """
 
+  alias NativeGossip.Dev.Await
+
   @type id :: pos_integer
   @type holdings :: %{
           sockets: non_neg_integer,
@@ -28,16 +30,19 @@ defmodule NativeGossip.Dev.OsProcess do
 
   @doc "True while the process exists; a zombie, which holds nothing any more, does not count."
   @spec alive?(id) :: boolean
-  def alive?(id) do
+  def alive?(id), do: state(id) not in [nil, "Z"]
+
+  # The letter that `ps` shows, or nil if the process is gone.
+  defp state(id) do
     case File.read("/proc/#{id}/stat") do
-      {:ok, stat} -> not String.contains?(stat, ") Z ")
-      {:error, _} -> not File.dir?("/proc/self") and listed_by_ps?(id)
+      {:ok, stat} -> stat |> String.split(") ") |> List.last() |> String.first()
+      {:error, _} -> if not File.dir?("/proc/self"), do: state_by_ps(id)
     end
   end
 
-  defp listed_by_ps?(id) do
+  defp state_by_ps(id) do
     {state, _status} = System.cmd("ps", ["-o", "stat=", "-p", "#{id}"])
-    state =~ ~r/\A\s*[^Z\s]/
+    state |> String.trim() |> String.first()
   end
 
   @doc "Threads of the process."
@@ -215,6 +220,14 @@ defmodule NativeGossip.Dev.OsProcess do
   @doc "SIGTERM to this one process, as an init system ends a service."
   @spec terminate(id) :: :ok
   def terminate(id), do: signal(id, "TERM")
+
+  @doc "SIGSTOP to this one process. Its other threads run on until one has taken the signal, so this waits for that."
+  @spec freeze(id) :: :ok
+  def freeze(id) do
+    signal(id, "STOP")
+    _ = Await.until("it is frozen", fn -> state(id) end, &(&1 == "T"))
+    :ok
+  end
 
   @doc "A signal to this one process, for example `\"STOP\"`."
   @spec signal(id, String.t()) :: :ok

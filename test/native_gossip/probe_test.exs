@@ -6,7 +6,7 @@ defmodule NativeGossip.ProbeTest do
 
   import NativeGossip.Test.StandIn
 
-  alias NativeGossip.Dev.{Await, Beam, Epmd}
+  alias NativeGossip.Dev.{Await, Beam, Epmd, OsProcess}
   alias NativeGossip.Probe
   alias NativeGossip.Test.{Listener, Probed}
 
@@ -65,9 +65,8 @@ defmodule NativeGossip.ProbeTest do
 
     test "that is stopped doesn't answer", %{epmd: epmd} do
       b = beam(epmd, name: "b@127.0.0.1")
-      pid = Integer.to_string(b.os_pid)
-      on_exit(fn -> System.cmd("kill", ["-CONT", pid], stderr_to_stdout: true) end)
-      {_, 0} = System.cmd("kill", ["-STOP", pid])
+      on_exit(fn -> OsProcess.signal(b.os_pid, "CONT") end)
+      OsProcess.freeze(b.os_pid)
       assert probe(epmd, connect: :failed).cause == :silent
     end
 

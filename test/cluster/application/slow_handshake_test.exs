@@ -25,7 +25,7 @@ defmodule NativeGossip.Cluster.Application.SlowHandshakeTest do
     # Only the dials below may reach it, so its successor is hidden and has no child.
     Beam.stop(slow)
     slow = Lan.beam(List.last(hosts), name: "slow", args: ["-hidden" | recipe()])
-    OsProcess.signal(slow.os_pid, "STOP")
+    OsProcess.freeze(slow.os_pid)
 
     dial = Task.async(Beam, :call, [patient, Node, :connect, [slow.name]])
     pending = fn -> Beam.call(patient, NativeGossip.Otp, :owner, [slow.name]) end

@@ -8,7 +8,7 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
   @moduletag :slow
 
   alias NativeGossip.ClusterMap
-  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, Mesh}
+  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, Mesh, OsProcess}
   alias NativeGossip.Test.{Build, Loopback}
 
   @moduletag :tmp_dir
@@ -64,8 +64,6 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
     System.cmd("sh", arguments, env: environment)
   end
 
-  defp signal(beam, signal), do: {_, 0} = System.cmd("kill", ["-#{signal}", "#{beam.os_pid}"])
-
   defp heard?(map) do
     [one, two] = for name <- ~w(one@127.0.0.1 two@127.0.0.1), do: node_of(map, name)
 
@@ -116,8 +114,8 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
 
   test "a stopped node is shown as one that does not answer, within the timeout, with exit status 1",
        %{one: one, two: two} = context do
-    signal(two, "STOP")
-    on_exit(fn -> signal(two, "CONT") end)
+    OsProcess.freeze(two.os_pid)
+    on_exit(fn -> OsProcess.signal(two.os_pid, "CONT") end)
     map = map(one, timeout: 2_000)
     assert %{status: :no_answer} = node_of(map, "two@127.0.0.1")
     assert [%{kind: :no_answer, nodes: ["two@127.0.0.1"]} | _] = map.findings

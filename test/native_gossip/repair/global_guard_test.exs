@@ -295,7 +295,7 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Frozen do
   @no_ticks ~w(-kernel net_ticktime 3600)
 
   defp freeze(beam) do
-    OsProcess.signal(beam.os_pid, "STOP")
+    OsProcess.freeze(beam.os_pid)
     on_exit(fn -> OsProcess.kill(beam.os_pid) end)
   end
 
