@@ -67,7 +67,7 @@ defmodule NativeGossip.ProbeTest do
       b = beam(epmd, name: "b@127.0.0.1")
       on_exit(fn -> OsProcess.signal(b.os_pid, "CONT") end)
       OsProcess.freeze(b.os_pid)
-      assert probe(epmd, connect: :failed).cause == :silent
+      await_cause(&probe(epmd, [connect: :failed] ++ &1), :silent)
     end
 
     @tag :slow

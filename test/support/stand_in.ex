@@ -3,6 +3,7 @@ defmodule NativeGossip.Test.StandIn do
   What epmd and a node say on the wire, told apart from the code: for stand-ins of them.
   """
 
+  alias NativeGossip.Dev.Patience
   alias NativeGossip.Probe
   alias NativeGossip.Test.Listener
 
@@ -27,7 +28,7 @@ defmodule NativeGossip.Test.StandIn do
 
   @doc """
   Probes `b@127.0.0.1` as `a@127.0.0.1`, with the epmd at this port. Options are those of a probe; its
-  `:outside` is added to. A step may take longer than the second after which Linux repeats what was lost.
+  `:outside` is added to. Each step waits for its answer, so a test that expects none passes a `:step_timeout`.
   """
   @spec probe(:inet.port_number(), keyword) :: Probe.Result.t()
   def probe(epmd_port, options \\ []) do
@@ -38,7 +39,10 @@ defmodule NativeGossip.Test.StandIn do
       [ours: :"a@127.0.0.1", domain: nil, epmd_port: epmd_port, connected: []]
       |> Keyword.merge(more)
 
-    Probe.run(node, [outside: outside] ++ Keyword.put_new(options, :step_timeout, 1_500))
+    Probe.run(
+      node,
+      [outside: outside] ++ Keyword.put_new(options, :step_timeout, Patience.ms(30_000))
+    )
   end
 
   @doc "The same, where the epmd names this port as the node's."
