@@ -5,6 +5,17 @@ defmodule NativeGossip.AwaitTest do
   alias NativeGossip.Dev.{Beam, Epmd, FreePort, Inside, Lan}
   alias NativeGossip.Test.Global
 
+  # The status leaves out the limits of `global` if it takes half a second to ask for them.
+  defp await_limit(beam, limit) do
+    status = fn -> Lan.status(beam) end
+
+    NativeGossip.Dev.Await.until(
+      "it has the limit #{limit}",
+      status,
+      &(limit in &1.repair_limits)
+    )
+  end
+
   test "an application starts once its cluster is there, or after the timeout" do
     epmd = Epmd.start_link(address: "127.0.0.1")
 
@@ -80,7 +91,10 @@ defmodule NativeGossip.AwaitTest do
       assert Global.owner(new, :singleton) == old.name
 
       Lan.join(changed, port: FreePort.udp(), multicast_if: "127.0.0.1")
-      assert %{repairs_off: [:global], repair_limits: [:unknown_otp | _]} = Lan.status(changed)
+
+      assert %{repairs_off: [:global], repair_limits: [:unknown_otp | _]} =
+               await_limit(changed, :unknown_otp)
+
       assert Lan.warnings(changed) == []
     end
   end
@@ -112,7 +126,7 @@ defmodule NativeGossip.AwaitTest do
       end
 
       Lan.join(List.last(beams), port: FreePort.udp(), multicast_if: "127.0.0.1")
-      assert :no_names in Lan.status(List.last(beams)).repair_limits
+      await_limit(List.last(beams), :no_names)
     end
   end
 
