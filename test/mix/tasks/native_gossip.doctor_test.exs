@@ -4,6 +4,7 @@ defmodule Mix.Tasks.NativeGossip.DoctorTest do
   import ExUnit.CaptureIO
 
   alias Mix.Tasks.NativeGossip.Doctor
+  alias NativeGossip.Dev.Await
   alias NativeGossip.Test.Topology
 
   setup %{port: port} do
@@ -23,7 +24,9 @@ defmodule Mix.Tasks.NativeGossip.DoctorTest do
   test "it examines the configured topology, and flags override its options", %{port: port} do
     assert run("") =~ ~r/lan: 233.252.1.32:#{port}, .*note: \[secret_short\].*- \[alone\] /s
     assert run("--multicast-if none0") =~ ~r/\[interface_missing\].*only has .*lo0? \(127.0.0.1\)/
-    {:ok, _exclusive} = :gen_udp.open(port)
+
+    # The doctor's socket closes when its task exits, which may be after it has returned.
+    Await.until("the port is ours alone", fn -> :gen_udp.open(port) end, &match?({:ok, _}, &1))
     assert run("--json") =~ ~r/\A{.*"code":"socket".*"ok":false}\n\z/
   end
 
@@ -32,7 +35,7 @@ defmodule Mix.Tasks.NativeGossip.DoctorTest do
     strategy = start(port)
     doctor = Task.async(fn -> NativeGossip.Doctor.run(config: [cluster: "blue"], seconds: 2) end)
 
-    NativeGossip.Dev.Await.until(
+    Await.until(
       "it listens",
       fn -> NativeGossip.counters(:lan).doctor end,
       &(&1 == 1)

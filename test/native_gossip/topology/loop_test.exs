@@ -25,7 +25,7 @@ defmodule NativeGossip.Topology.LoopTest do
     defp unserved do
       test = self()
 
-      spawn_link(fn ->
+      strategy = fn ->
         options = NativeGossip.Options.validate!([], :unserved)
         native = NativeGossip.Native.open(options, nil)
         loop = spawn_link(fn -> Process.sleep(:infinity) end)
@@ -36,14 +36,15 @@ defmodule NativeGossip.Topology.LoopTest do
 
         send(test, {:loop, loop})
         Process.sleep(:infinity)
-      end)
+      end
 
+      # A process that is only linked may still be listed when the next test starts.
+      start_supervised!({Task, strategy})
       assert_receive {:loop, loop}
       loop
     end
 
     test "to one that stops meanwhile raises, and leaves no message" do
-      Process.flag(:trap_exit, true)
       loop = unserved()
 
       asking =
