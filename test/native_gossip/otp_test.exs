@@ -81,7 +81,9 @@ defmodule NativeGossip.OtpTest do
         NativeGossip.Otp.socket(sender).ends
         """)
 
-      assert ends == {otp(b, :connection, [a.name]).peer, {@loopback, listening_port(b)}}
+      # The node that accepts a connection may finish its handshake last.
+      accepted = Await.until("b has it too", fn -> otp(b, :connection, [a.name]) end, & &1)
+      assert ends == {accepted.peer, {@loopback, listening_port(b)}}
     end
   end
 

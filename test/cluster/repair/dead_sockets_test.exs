@@ -72,7 +72,8 @@ for carrier <- [:tcp, :tls] do
 
       Mesh.await([one, healthy])
       assert Beam.call(one, :sys, :statistics, [:net_kernel, :get]) == {:ok, :no_statistics}
-      assert Lan.losses(healthy) == [dead.name]
+      losses = Await.until("the loss is noted", fn -> Lan.losses(healthy) end, &(&1 != []))
+      assert losses == [dead.name]
       Load.await_stop(one)
     end
   end

@@ -49,6 +49,7 @@ defmodule NativeGossip.Cluster.Secrets.WrongClocksTest do
     end
 
     Await.until("both tell of it", fn -> told.(1) end, & &1)
+    Await.until("it logs its jump", fn -> stepped(jumping) end, &(&1 != []))
     hear_on(beams)
     assert told.(1)
     assert [_] = stepped(jumping)
