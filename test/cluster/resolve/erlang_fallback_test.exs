@@ -39,6 +39,10 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
 
     # Only a goodbye surely marks it as gone: the last heartbeat of a killed node may be read after its loss.
     Await.until("it is heard", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
+
+    # A strategy that stops only waits 80 ms for its goodbye to be sent.
+    :ok = Beam.call(other, NativeGossip, :drain, [:lan])
+    Await.until("it leaves", fn -> Lan.status(one).peers.leaving end, &(&1 == 1))
     Load.await_stop(other)
     Mesh.await_none([one])
     beam(there, "stranger", 9100)
