@@ -6,6 +6,7 @@ defmodule NativeGossip.Cluster.Discovery.SeparateClustersTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
+  alias NativeGossip.Test.Topology
 
   @secret "one secret of all clusters"
 
@@ -52,9 +53,16 @@ defmodule NativeGossip.Cluster.Discovery.SeparateClustersTest do
        %{network: network} do
     [stranger, first, second] = Lan.beams(network, 1..3)
     Lan.join(stranger, secret: "another " <> @secret, heartbeat_interval: 10)
+
+    # The peer has three seconds to be heard, and a start may take longer. So it is ready, but silent.
+    Lan.join(second, secret: @secret)
+    strategy = Beam.call(second, Inside, :strategy, [:lan])
+    loop = Beam.call(second, Topology, :part, [strategy, NativeGossip.Topology.Loop])
+    :ok = Beam.call(second, :sys, :suspend, [loop, :infinity])
+
     Lan.join(first, secret: @secret)
     Await.until("it hears the stranger", fn -> Lan.counters(first) end, &(&1.undecryptable > 0))
-    Lan.join(second, secret: @secret)
+    :ok = Beam.call(second, :sys, :resume, [loop])
 
     Await.until(
       "it is logged",
