@@ -69,7 +69,7 @@ defmodule NativeGossip.Options do
     values = for {name, spec} <- Schema.all(), do: {name, value!(config, name, spec, topology)}
     options = __MODULE__ |> struct!(values) |> complete(config)
 
-    case Rules.conflict(options) do
+    case Rules.conflict(without_quoted_interfaces(options, config)) do
       nil -> options
       {name, expected, given} -> refuse!(topology, "option #{inspect(name)}", expected, given)
     end
@@ -87,6 +87,11 @@ defmodule NativeGossip.Options do
   @doc false
   @spec max_seeds() :: 256
   defdelegate max_seeds, to: Schema
+
+  # Up to 0.3.1, a config starts with a quoted address of the wrong family, so it still has to. A finding reports the address.
+  defp without_quoted_interfaces(options, config) do
+    if Type.quoted?(config[:multicast_if]), do: %{options | multicast_if: nil}, else: options
+  end
 
   defp check_keys!(config, topology) do
     if not Keyword.keyword?(config), do: refuse!(topology, "config", "a keyword list", @hidden)
@@ -115,7 +120,7 @@ defmodule NativeGossip.Options do
       {:error, wrong} ->
         # `wrong` may be one element of a list. A whole value is quoted as the user wrote it.
         quoted = if wrong === cleaned, do: given, else: wrong
-        got = shown(name, quoted) <> advice(wrong)
+        got = shown(name, quoted) <> advice(name, wrong)
         refuse!(topology, "option #{inspect(name)}", Type.expected(spec[:type]), got)
     end
   end
@@ -171,6 +176,14 @@ defmodule NativeGossip.Options do
   # A string is only refused as a secret if it is blank, so it is safe to show. Most other terms may contain a secret.
   defp shown(:secret, wrong) when not is_binary(wrong) and wrong not in [nil, []], do: @hidden
   defp shown(_name, wrong), do: inspect(wrong)
+
+  defp advice(name, wrong) do
+    if name == :seeds and inspect(wrong) =~ "@" do
+      "; a seed is a host, not a node: give the part after the @, as a string"
+    else
+      advice(wrong)
+    end
+  end
 
   defp advice(nil), do: "; if it comes from an environment variable, that isn't set"
   defp advice({:system, _variable}), do: "; read the variable with System.fetch_env!/1"

@@ -25,6 +25,9 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   @shared_options [:port, :multicast_addr, :broadcast_only]
 
+  # With these, libcluster's other strategies and dns_cluster say where their peers are.
+  @peer_options ~w(host hosts nodes peers query service service_name kubernetes_service_name kubernetes_selector)a
+
   @doc "The most specific advice that there is."
   @spec fix(code :: atom, facts :: map, os :: atom) :: String.t()
   def fix(code, facts, :nt) when code in [:alone, :no_echo, :fell_silent] do
@@ -47,6 +50,15 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   defp by_facts(:unknown_option, %{option: :enabled}) do
     "To turn discovery off, use `config :native_gossip, enabled: false`"
+  end
+
+  defp by_facts(:unknown_option, %{option: option}) when option in @peer_options do
+    "Replace it with seeds, which takes hosts and not node names, as in seeds: [\"10.0.0.6\"]. " <>
+      "A DNS name or a headless service stands for all its addresses"
+  end
+
+  defp by_facts(:unknown_option, %{option: option}) when option in [:config, :topologies] do
+    "Move the options in it up, as in {NativeGossip, secret: secret}. #{Table.in_rounds()}"
   end
 
   defp by_facts(:unknown_option, %{suggestion: option}) when option in @shared_options do

@@ -19,6 +19,12 @@ defmodule NativeGossip.Options.Child do
   ]
 
   @spec topology(keyword) :: {atom, keyword}
+  def topology([%Cluster.Strategy.State{topology: topology}]) do
+    raise ArgumentError,
+          "topology #{inspect(topology)}: NativeGossip is a child for your supervisor. " <>
+            "In a topology, write strategy: NativeGossip.Strategy"
+  end
+
   def topology(options) do
     if not Keyword.keyword?(options) do
       raise ArgumentError, "options of NativeGossip: expected a keyword list"
@@ -57,7 +63,7 @@ defmodule NativeGossip.Options.Child do
 
   defp meant_for_the_network?(given) do
     release? = System.get_env("RELEASE_NAME") != nil or :code.get_mode() == :embedded
-    seeds? = Schema.peek(given, :seeds) not in [nil, []]
+    seeds? = Schema.peek(given, :seeds) != []
     release? or seeds? or Schema.peek(given, :authentication) == :required
   end
 
@@ -78,11 +84,16 @@ defmodule NativeGossip.Options.Child do
   ## With a secret
 
   defp for_the_network(given) do
-    # An environment variable that isn't set gives nil, which must not override the default.
-    given = List.delete(given, {:multicast_if, nil})
+    # A variable that is empty or isn't set must not override the default.
+    given = Enum.reject(given, &unset_interface?/1)
     multicast = if broadcast?(given), do: [], else: multicast_defaults(given)
     Keyword.merge([authentication: :required, resolve: true] ++ multicast, given)
   end
+
+  defp unset_interface?({:multicast_if, _value} = option),
+    do: Schema.peek([option], :multicast_if) == nil
+
+  defp unset_interface?(_option), do: false
 
   defp broadcast?(given) do
     case Address.parse(Schema.peek(given, :multicast_addr)) do

@@ -16,6 +16,8 @@ defmodule NativeGossip.Options.Type do
           | :secret
           | :seed
 
+  @quotes ~w(" ' “ ” ‘ ’)
+
   @synonyms %{true => ~w(1 yes on), false => ~w(0 no off)}
 
   @doc "What the type takes, for error messages and for the table of options."
@@ -39,24 +41,29 @@ defmodule NativeGossip.Options.Type do
   end
 
   @doc ~S"""
-  Turns text, as an environment variable has it, into the value that it stands for. Other terms and secrets stay as they are.
+  Turns text, as an environment variable has it, into the value that it stands for. Other terms stay as they are.
+
+  Docker's `--env-file` keeps quotes, so they are removed. But all nodes must agree on a secret and a label, whatever their
+  version. So a secret keeps every byte, and a label only loses the whitespace at its ends.
 
       iex> NativeGossip.Options.Type.clean({:list, :interface, 8}, "eth0, all\n")
       ["eth0", :all]
   """
   @spec clean(t, given :: term) :: term
   def clean({:list, :secret, _max}, given), do: given
+  def clean(:label, text) when is_binary(text), do: String.trim(text)
 
-  def clean({:list, type, _max}, given) do
-    if is_binary(given) or list?(given) do
-      given |> List.wrap() |> Enum.flat_map(&split/1) |> Enum.map(&clean(type, &1))
-    else
-      given
-    end
+  # For these two, an unset and an empty variable both stand for the default.
+  def clean({:list, :seed, _max}, nil), do: []
+
+  def clean({:list, :interface, _max}, given) when given != [] do
+    with [] <- clean_each(:interface, given), do: nil
   end
 
+  def clean({:list, type, _max}, given), do: clean_each(type, given)
+
   def clean({:some_of, atoms}, given) do
-    case clean({:list, {:one_of, [true, false | atoms]}, length(atoms)}, given) do
+    case clean_each({:one_of, [true, false | atoms]}, given) do
       [all?] when is_boolean(all?) -> all?
       # An empty variable doesn't mean "none".
       [] -> given
@@ -64,11 +71,35 @@ defmodule NativeGossip.Options.Type do
     end
   end
 
-  def clean(type, text) when is_binary(text), do: from_text(type, String.trim(text))
+  def clean(type, text) when is_binary(text) do
+    value = from_text(type, strip(text))
+
+    case parse(type, value) do
+      {:ok, _parsed} -> value
+      {:error, _wrong} -> String.trim(text)
+    end
+  end
+
   def clean(_type, given), do: given
 
+  defp clean_each(type, given) do
+    if is_binary(given) or list?(given) do
+      given |> List.wrap() |> Enum.flat_map(&split/1) |> Enum.map(&clean(type, &1))
+    else
+      given
+    end
+  end
+
+  # Quotes may enclose a whole list, so those of one element needn't be a pair.
+  defp strip(text), do: Enum.reduce(@quotes, String.trim(text), &String.trim(String.trim(&2, &1)))
+
+  @doc "Whether a value, or an element of it, is text with quotes."
+  @spec quoted?(given :: term) :: boolean
+  def quoted?(given),
+    do: Enum.any?(List.wrap(given), &(is_binary(&1) and String.contains?(&1, @quotes)))
+
   defp split(text) when is_binary(text) do
-    text |> String.split([",", "\n"]) |> Enum.reject(&(String.trim(&1) == ""))
+    text |> String.split([",", "\n"]) |> Enum.reject(&(strip(&1) == ""))
   end
 
   defp split(other), do: [other]
@@ -82,7 +113,7 @@ defmodule NativeGossip.Options.Type do
     Enum.find(atoms, text, &(word in ["#{&1}" | Map.get(@synonyms, &1, [])]))
   end
 
-  defp from_text(:interface, all) when all in ["all", ":all"], do: :all
+  defp from_text(:interface, text), do: from_text({:one_of, [:all]}, text)
   defp from_text(_type, text), do: text
 
   @doc """

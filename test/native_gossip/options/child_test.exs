@@ -13,6 +13,7 @@ defmodule NativeGossip.Options.ChildTest do
   test "with a secret, the child uses all interfaces and the fallback, unless an option says otherwise" do
     assert options([]) == {:all, true, false}
     assert options(multicast_if: nil, broadcast_only: "false") == {:all, true, false}
+    assert options(multicast_if: "", seeds: nil) == {:all, true, false}
     assert options(multicast_if: "eth0") == {["eth0"], true, true}
     assert options(broadcast_fallback: "no") == {:all, false, false}
   end
@@ -41,6 +42,18 @@ defmodule NativeGossip.Options.ChildTest do
 
       assert Options.Rules.warnings(Options.validate!(config, :lan), config) ==
                [option_warning: %{warning: :local_only, expected: expected?}]
+    end
+  end
+
+  test "the child and the strategy name each other if they are mixed up" do
+    state = %Cluster.Strategy.State{topology: :lan}
+
+    assert_raise ArgumentError, ~r/strategy: NativeGossip.Strategy/, fn ->
+      NativeGossip.start_link([state])
+    end
+
+    assert_raise ArgumentError, ~r/{NativeGossip, /, fn ->
+      NativeGossip.Strategy.start_link(secret: "hunter2")
     end
   end
 

@@ -22,15 +22,19 @@ defmodule NativeGossip.Options.TextValuesTest do
           {:multicast_if, "all\n", :all},
           {:multicast_if, "eth0, eth1,", ["eth0", "eth1"]},
           {:multicast_addr, " 230.1.1.251\n", {230, 1, 1, 251}},
-          {:cluster, "blue\n", "blue"},
           {:allow, "a@*,b@*\n", ["a@*", "b@*"]},
           {:seeds, "10.0.0.1, db:4000\napp\n", ["10.0.0.1", {"db", 4000}, "app"]},
           {:seeds, "", []},
+          {:seeds, nil, []},
+          {:multicast_if, "", nil},
+          {:multicast_if, "ALL", :all},
+          {:allow, ~s("a@*", 'b@*'), ["a@*", "b@*"]},
           {:repair, "False\n", []},
           {:repair, "on", [:address, :sockets, :global]},
           {:repair, "global", :global},
           {:repair, ":sockets, GLOBAL\r\n", [:global, :sockets]}
-        ] do
+        ],
+        text <- [text, ~s("#{text}"), "'#{text}'\r\n", "“#{text}”"] do
       assert Options.validate!([{option, text} | @secret], :lan) ==
                Options.validate!([{option, clean} | @secret], :lan)
     end
@@ -51,8 +55,42 @@ defmodule NativeGossip.Options.TextValuesTest do
     assert Options.validate!([secret: "one, two\n"], :lan).secret == ["one, two\n"]
   end
 
+  test "a secret and a label keep their quotes and capitals" do
+    options = Options.validate!([secret: ~s("Secret"), cluster: ~s("Blue"\n)], :lan)
+    assert {options.secret, options.cluster} == {[~s("Secret")], ~s("Blue")}
+  end
+
+  test "a value that is only valid with its quotes doesn't stop the start" do
+    for config <- [
+          [allow: ~s("app@")],
+          [multicast_if: ~s("10.0.0.0.5")],
+          [multicast_if: ~s("10.0.0.5"), multicast_addr: "ff02::4747"]
+        ] do
+      assert %Options{} = Options.validate!(config, :lan)
+    end
+  end
+
+  test "the keys with which other strategies name their peers lead to seeds" do
+    for key <- ~w(hosts nodes peers query service kubernetes_service_name kubernetes_selector)a do
+      assert [warning] = warnings([{key, "x"}])
+      assert warning =~ ~r/seeds.*not node names/
+    end
+
+    for seeds <- [[:"app@10.0.0.5"], "app@db,app@web"] do
+      assert_raise ArgumentError, ~r/the part after the @/, fn -> warnings(seeds: seeds) end
+    end
+  end
+
+  test "options on the wrong level are to be moved, and aren't shown" do
+    for key <- [:config, :topologies] do
+      assert [warning] = warnings([{key, @secret}])
+      assert warning =~ "Move"
+      refute warning =~ @secret[:secret]
+    end
+  end
+
   test "an empty variable doesn't lift a restriction" do
-    for option <- [:allow, :multicast_if, :cluster, :authentication, :secret],
+    for option <- [:allow, :cluster, :authentication, :secret],
         text <- ["", "\n"] do
       assert_raise ArgumentError, ~r/option :#{option}/, fn -> warnings([{option, text}]) end
     end
