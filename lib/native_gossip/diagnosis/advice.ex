@@ -3,7 +3,7 @@ defmodule NativeGossip.Diagnosis.Advice do
   # What to do about a finding. The advice in `Table` is general, so this replaces it where the facts or the OS say more.
 
   alias NativeGossip.Diagnosis.Table
-  alias NativeGossip.Options.Address
+  alias NativeGossip.Options.{Address, Release}
   alias NativeGossip.Output.Words
 
   @no_way [:host_unreachable, :epmd_refused, :epmd_filtered, :port_filtered, :name_elsewhere]
@@ -67,6 +67,10 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   defp by_facts(:unknown_option, %{suggestion: option}) when option != nil do
     "Did you mean #{inspect(option)}?"
+  end
+
+  defp by_facts(:not_alive, _facts) do
+    if Release.eval?(), do: Release.eval_advice(), else: Table.fix(:not_alive)
   end
 
   defp by_facts(:local_only, %{expected: true}) do

@@ -228,7 +228,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:gone, :info, "{others} went away{since}", "Nothing to do if that was planned"},
     {:config_unknown, :warning,
      "the doctor doesn't know the nodes' config, and can't judge them without it",
-     "Run NativeGossip.Doctor.run() on a node. With Mix, pass the options of the child: " <>
+     "Run NativeGossip.Doctor.run() on a node, as with `bin/my_app rpc`. With Mix, pass the options of the child: " <>
        ~S|--child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'. For config :libcluster, try MIX_ENV=prod|},
     {:alone, :info, "no other node is heard",
      "Check that another node runs with a name and the same port and multicast_addr. " <>

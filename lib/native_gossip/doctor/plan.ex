@@ -4,7 +4,7 @@ defmodule NativeGossip.Doctor.Plan do
 
   alias Cluster.Strategy.State
   alias NativeGossip.Options
-  alias NativeGossip.Options.{Arguments, Child, Enabled}
+  alias NativeGossip.Options.{Arguments, Child, Enabled, Release}
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Directory, Entry, Event}
 
@@ -137,6 +137,11 @@ defmodule NativeGossip.Doctor.Plan do
 
   defp known(topologies) do
     known = "Running or configured: #{Words.list(topologies, &inspect(&1.name))}"
-    if Enabled.enabled?(), do: known, else: "#{known}. #{Enabled.explanation()}"
+
+    cond do
+      not Enabled.enabled?() -> "#{known}. #{Enabled.explanation()}"
+      Release.eval?() and topologies == [] -> "#{known}. #{Release.eval_advice()}"
+      true -> known
+    end
   end
 end

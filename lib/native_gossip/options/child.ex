@@ -3,7 +3,7 @@ defmodule NativeGossip.Options.Child do
   # Turns the options of the child `NativeGossip` into a topology of libcluster, without its strategy. The options aren't
   # validated yet, so they may still be text.
 
-  alias NativeGossip.Options.{Address, Schema}
+  alias NativeGossip.Options.{Address, Release, Schema}
 
   # Without a secret, these would reach other hosts or stop the start, so they are dropped.
   @ignored_without_secret [
@@ -33,7 +33,10 @@ defmodule NativeGossip.Options.Child do
     {topology, options} = Keyword.pop(options, :topology, :lan)
     {of_libcluster, given} = Keyword.split(options, [:connect, :disconnect, :list_nodes])
     config = if given[:secret] == nil, do: for_this_host(given), else: for_the_network(given)
-    {topology, [config: Keyword.put_new(config, :warn_unnamed, false)] ++ of_libcluster}
+
+    # Tests, Mix tasks and `eval` have no name, and need none.
+    needs_name? = given[:secret] != nil and Release.server?()
+    {topology, [config: Keyword.put_new(config, :warn_unnamed, needs_name?)] ++ of_libcluster}
   end
 
   ## Without a secret
@@ -62,9 +65,8 @@ defmodule NativeGossip.Options.Child do
   end
 
   defp meant_for_the_network?(given) do
-    release? = System.get_env("RELEASE_NAME") != nil or :code.get_mode() == :embedded
     seeds? = Schema.peek(given, :seeds) != []
-    release? or seeds? or Schema.peek(given, :authentication) == :required
+    Release.running?() or seeds? or Schema.peek(given, :authentication) == :required
   end
 
   defp only_loopback?(given) do

@@ -133,7 +133,8 @@ defmodule NativeGossip.Options.Schema do
     warn_unnamed: [
       type: {:one_of, [true, false]},
       default: true,
-      doc: "warn if this node gets no name; `false` for the child `NativeGossip`"
+      doc:
+        "warn if this node gets no name. By default, the child only warns in a release with a secret"
     ],
     warn_interfaces: [
       type: {:one_of, [true, false]},

@@ -8,7 +8,7 @@ defmodule NativeGossip.Topology.Directory do
 
   alias Cluster.Strategy.State
   alias NativeGossip.{Native, Options}
-  alias NativeGossip.Options.Enabled
+  alias NativeGossip.Options.{Enabled, Release}
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Entry, Event}
 
@@ -73,10 +73,10 @@ defmodule NativeGossip.Topology.Directory do
   end
 
   defp running([]) do
-    if Enabled.enabled?() do
-      "Start the child NativeGossip, or Cluster.Supervisor"
-    else
-      Enabled.explanation()
+    cond do
+      not Enabled.enabled?() -> Enabled.explanation()
+      Release.eval?() -> Release.eval_advice()
+      true -> "Start the child NativeGossip, or Cluster.Supervisor"
     end
   end
 

@@ -2,6 +2,7 @@ defmodule NativeGossip.Topology.NodeWatch do
   @moduledoc false
   # Decides when to warn about this node's name and cookie.
 
+  alias NativeGossip.Options.Release
   alias NativeGossip.Topology.{Entry, Event}
 
   # Long enough for an application that calls Node.start/2 while it starts.
@@ -30,7 +31,8 @@ defmodule NativeGossip.Topology.NodeWatch do
   def warnings(entry) do
     cond do
       not Node.alive?() ->
-        [{:node_unnamed, %{node: node(), expected: not entry.options.warn_unnamed}}]
+        expected? = Release.eval?() or not entry.options.warn_unnamed
+        [{:node_unnamed, %{node: node(), expected: expected?}}]
 
       accepts_forged_heartbeats?(entry) and generated?(Node.get_cookie()) ->
         [{:cookie_weak, %{}}]

@@ -1,0 +1,21 @@
+defmodule NativeGossip.Options.Release do
+  @moduledoc false
+  # Whether a release has started this VM, and with which command. Its script exports these variables.
+
+  @spec running?() :: boolean
+  def running?, do: System.get_env("RELEASE_NAME") != nil or :code.get_mode() == :embedded
+
+  @spec server?() :: boolean
+  def server?, do: command() in ~w(start start_iex daemon daemon_iex)
+
+  @spec eval?() :: boolean
+  def eval?, do: command() == "eval"
+
+  @doc "Why `eval` has no name and doesn't see the topologies of the server."
+  @spec eval_advice() :: String.t()
+  def eval_advice do
+    "That is normal in `eval`, which starts a VM of its own. To reach the running node, use `bin/my_app rpc`"
+  end
+
+  defp command, do: System.get_env("RELEASE_COMMAND")
+end

@@ -1,0 +1,49 @@
+defmodule NativeGossip.Options.ReleaseTest do
+  @moduledoc "A VM without a name, by the command of the release that started it."
+  use ExUnit.Case, async: true
+
+  alias NativeGossip.Dev.{Beam, FreePort, Inside, Lan}
+
+  defp boot(command) do
+    Beam.start_link(env: [{"RELEASE_NAME", "app"}, {"RELEASE_COMMAND", command}])
+  end
+
+  defp loopback, do: [port: FreePort.udp(), multicast_if: "127.0.0.1"]
+
+  defp not_alive(beam), do: Enum.find(Lan.status(beam).findings, &(&1.code == :not_alive))
+
+  test "a server with a secret warns, unless that is turned off" do
+    beam = boot("start")
+
+    for {command, options, level} <- [
+          {"start", [], :warning},
+          {"daemon_iex", [], :warning},
+          {"start", [warn_unnamed: "false"], :info},
+          {"start", [secret: nil], :info},
+          {"eval", [], :info},
+          {"", [], :info}
+        ] do
+      Beam.call(beam, System, :put_env, ["RELEASE_COMMAND", command])
+      Lan.child(beam, options ++ loopback())
+      assert {command, options, not_alive(beam).level} == {command, options, level}
+      Beam.call(beam, Inside, :stop_application, [])
+    end
+  end
+
+  test "eval is pointed to rpc, with and without a topology" do
+    beam = boot("eval")
+
+    for function <- [:status, :peers, :map] do
+      assert_raise ArgumentError, ~r/rpc/, fn ->
+        Beam.call(beam, NativeGossip, function, [:lan])
+      end
+    end
+
+    assert_raise ArgumentError, ~r/rpc/, fn -> Lan.doctor(beam, topology: :lan) end
+
+    Lan.join(beam, loopback())
+    assert %{level: :info, fix: fix} = not_alive(beam)
+    assert fix =~ "rpc"
+    refute fix =~ "RELEASE_DISTRIBUTION"
+  end
+end
