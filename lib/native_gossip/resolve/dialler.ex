@@ -218,10 +218,10 @@ defmodule NativeGossip.Resolve.Dialler do
     end
   end
 
-  # The race for a node that isn't gone has no search, so this doesn't recurse.
+  # Erlang's way already runs beside the search. Racing it here too would make the next round wait for the name server.
   defp by_new_heartbeat(target) do
     case heard(target) do
-      {entry, %{gone: false} = place} -> choose(target, entry, place)
+      {_entry, %{gone: false} = place} -> by_place(target, place, named_address(target), nil)
       _unheard_or_gone -> {:error, :unheard}
     end
   end

@@ -1,0 +1,65 @@
+defmodule NativeGossip.Cluster.Resolve.SearchTest do
+  @moduledoc "The search for a node that `global` has introduced, while the name server doesn't answer."
+  use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
+
+  alias NativeGossip.Dev.{Await, Beam, Lan, Namespace}
+  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.Global
+
+  # A dial that waits for the name server outlasts this test's patience.
+  defp boot(host) do
+    Filter.drop_udp(host, :input, 53)
+    beam = Lan.room(host, args: ~w(-kernel net_setuptime 120 inet_dist_listen_min 9100))
+
+    Beam.call(beam, Code, :eval_string, [
+      """
+      :inet_db.set_resolv_conf(~c"")
+      :inet_db.res_option(:nameservers, [{{127, 0, 0, 1}, 53}])
+      :inet_db.set_timeout(600_000)
+      :inet_db.set_lookup([:dns])
+      """
+    ])
+
+    beam
+  end
+
+  # The strategies connect nothing.
+  defp start(beam), do: Lan.child(beam, heartbeat_interval: 200, connect: {:erlang, :is_atom, []})
+
+  defp await_heard(beam, count) do
+    peers = fn -> Beam.call(beam, NativeGossip, :peers, [:lan]) end
+    Await.until("it hears #{count}", peers, &(length(&1) == count))
+  end
+
+  test "it goes on if the node is heard before its port opens", %{network: network} do
+    [_, here, there] = hosts = Enum.map(1..3, &Lan.host(network, &1))
+    Filter.drop_udp_of(here, there, 45_892)
+    Filter.drop_udp_of(there, here, 45_892)
+    for host <- [here, there], do: Filter.guard_port(host, 9100, "reject with tcp reset")
+    [introducer | pair] = beams = Enum.map(hosts, &start(boot(&1)))
+    Lan.count_losses(introducer)
+
+    for beam <- pair do
+      await_heard(beam, 1)
+      Global.connect(beam, introducer)
+    end
+
+    for [beam, other] <- [pair, Enum.reverse(pair)] do
+      dial = fn -> Beam.call(beam, NativeGossip.Otp, :owner, [other.name]) end
+      Await.until("global dials", dial, & &1)
+    end
+
+    for host <- [here, there] do
+      Namespace.run(host.enter, ["nft", "insert rule inet drops input udp dport 45892 accept"])
+    end
+
+    for beam <- pair do
+      await_heard(beam, 2)
+      Lan.await_heartbeats(beam, 10)
+    end
+
+    for host <- [here, there], do: Filter.guard_port(host, 9100, nil)
+    Global.await_sync(beams)
+    assert Lan.losses(introducer) == []
+  end
+end
