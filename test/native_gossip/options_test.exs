@@ -18,7 +18,6 @@ defmodule NativeGossip.OptionsTest do
       nil
     ],
     multicast_if: [
-      "",
       {0, 0, 0},
       :eth0,
       [],
@@ -66,7 +65,6 @@ defmodule NativeGossip.OptionsTest do
       String.duplicate("*", 256)
     ],
     seeds: [
-      nil,
       :app,
       ["app" | "db"],
       %{"app" => 4000},

@@ -99,7 +99,7 @@ defmodule NativeGossip.Options.Schema do
       type: {:one_of, [true, false]},
       default: false,
       doc:
-        "also dial peers where their heartbeats come from, and without asking their epmd. Needs a secret"
+        "also connect to peers where their heartbeats come from, and without asking their epmd. Needs a secret"
     ],
     heartbeat_interval: [
       type: {:integer, 1..3_600_000},

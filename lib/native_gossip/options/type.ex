@@ -74,9 +74,10 @@ defmodule NativeGossip.Options.Type do
   def clean(type, text) when is_binary(text) do
     value = from_text(type, strip(text))
 
+    # Text that is wrong without its quotes is judged, and shown, with them.
     case parse(type, value) do
-      {:ok, _parsed} -> value
-      {:error, _wrong} -> String.trim(text)
+      {:error, _wrong} when is_binary(value) -> String.trim(text)
+      _other -> value
     end
   end
 
@@ -91,7 +92,12 @@ defmodule NativeGossip.Options.Type do
   end
 
   # Quotes may enclose a whole list, so those of one element needn't be a pair.
-  defp strip(text), do: Enum.reduce(@quotes, String.trim(text), &String.trim(String.trim(&2, &1)))
+  defp strip(text) do
+    case Enum.reduce(@quotes, String.trim(text), &String.trim(&2, &1)) do
+      ^text -> text
+      shorter -> strip(shorter)
+    end
+  end
 
   @doc "Whether a value, or an element of it, is text with quotes."
   @spec quoted?(given :: term) :: boolean
