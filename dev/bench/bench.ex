@@ -3,7 +3,7 @@ defmodule NativeGossip.Bench do
   What `bin/bench` runs: the list of all benchmarks, and what they are called with.
   """
   alias NativeGossip.Bench
-  alias NativeGossip.Bench.{Benchmark, Plots, Table}
+  alias NativeGossip.Bench.{Benchmark, Machine, Plots, Table}
 
   @benchmarks [
     Bench.Recovery,
@@ -174,10 +174,13 @@ defmodule NativeGossip.Bench do
     about = module.about()
     Benchmark.progress(about.name)
 
+    # Afterwards, the load would include the benchmark's own.
+    machine = Machine.facts()
+
     for table <- arguments |> module.run() |> List.wrap() do
       table = %{table | command: command(about, arguments)}
       IO.puts(Table.text(table))
-      if write?, do: IO.puts("written to #{Table.write(table)}\n")
+      if write?, do: IO.puts("written to #{Table.write(table, machine)}\n")
     end
   end
 end

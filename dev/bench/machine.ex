@@ -28,8 +28,8 @@ defmodule NativeGossip.Bench.Machine do
       otp: System.otp_release(),
       elixir: System.version(),
       libcluster: libcluster(),
-      # What else ran within the last quarter of an hour: 0 is a quiet machine, the benchmark aside.
-      load: first(~r/^\S+ \S+ (\S+)/, "/proc/loadavg")
+      # The average of the last minute: 0 is a quiet machine.
+      load: first(~r/^(\S+)/, "/proc/loadavg")
     }
   end
 

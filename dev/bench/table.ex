@@ -116,11 +116,11 @@ defmodule NativeGossip.Bench.Table do
   defp rounded(other), do: other
 
   @doc "Writes the table as JSON, and returns the file."
-  @spec write(t, Path.t()) :: Path.t()
-  def write(table, folder \\ @folder) do
+  @spec write(t, Machine.facts(), Path.t()) :: Path.t()
+  def write(table, machine, folder \\ @folder) do
     File.mkdir_p!(folder)
     file = Path.join(folder, table.name <> ".json")
-    File.write!(file, json(table, Machine.facts()))
+    File.write!(file, json(table, machine))
     file
   end
 end

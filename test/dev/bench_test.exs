@@ -117,8 +117,9 @@ defmodule NativeGossip.Dev.BenchTest do
 
   @tag :tmp_dir
   test "a table is written to a file of its name", %{tmp_dir: folder} do
-    file = Table.write(@table, folder)
+    file = Table.write(@table, %{Machine.facts() | load: "before"}, folder)
     assert file == Path.join(folder, "test.json")
+    assert File.read!(file) =~ ~s("load":"before")
     assert File.read!(file) =~ ~s("otp":"#{System.otp_release()}")
   end
 
