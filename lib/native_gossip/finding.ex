@@ -67,6 +67,15 @@ defmodule NativeGossip.Finding do
     }
   end
 
+  # Few rules know the topology's port, so each view adds it to all its findings.
+  @doc false
+  @spec put_udp_port(t, :inet.port_number() | nil) :: t
+  def put_udp_port(finding, port) do
+    {_family, os} = :os.type()
+    facts = Map.put(finding.facts, :udp_port, port)
+    %{finding | facts: facts, fix: Advice.fix(finding.code, facts, os)}
+  end
+
   @doc "Returns a finding of a status, a doctor's report or a `NativeGossip.ClusterMap` as the log prints it."
   @spec sentence(%{:code => term, :seen => term, :fix => term, optional(atom) => term}) ::
           String.t()
@@ -76,7 +85,9 @@ defmodule NativeGossip.Finding do
 
   @doc false
   @spec sort([finding]) :: [finding] when finding: map
-  def sort(findings), do: findings |> Enum.uniq() |> Enum.sort_by(&@order[&1.code])
+  def sort(findings) do
+    findings |> Enum.uniq() |> Enum.sort_by(&{&1.level != :warning, @order[&1.code]})
+  end
 
   defimpl String.Chars do
     defdelegate to_string(finding), to: NativeGossip.Finding, as: :sentence

@@ -139,6 +139,10 @@ defmodule NativeGossip.Native do
   @spec log_pause(lines :: non_neg_integer) :: non_neg_integer
   def log_pause(_lines), do: :erlang.nif_error(:not_loaded)
 
+  @doc "Whether a pattern of the option `allow` matches a node name."
+  @spec matches?(pattern :: String.t(), name :: String.t()) :: boolean
+  def matches?(_pattern, _name), do: :erlang.nif_error(:not_loaded)
+
   @doc "The names that events from Rust use, for a test that each has a sentence."
   @spec names() :: %{events: [atom], faults: [atom], refusals: [atom]}
   def names, do: :erlang.nif_error(:not_loaded)

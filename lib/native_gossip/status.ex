@@ -4,11 +4,11 @@ defmodule NativeGossip.Status do
 
   | field | meaning |
   |---|---|
-  | `findings` | the problems that are open now, causes first, at most 32 per code. See `NativeGossip.Finding` |
+  | `findings` | the problems that are open now, at most 32 per code: warnings before infos, and causes before effects. See `NativeGossip.Finding` |
   | `topology`, `node` | the names of the topology and of this node (nil if it has none) |
   | `peers` | the number of peers in each state of `NativeGossip.Peer` |
   | `unheard` | the nodes in `Node.list/0` that this one has never heard, as with one common seed. They aren't among `peers` |
-  | `authentication` | the option of that name |
+  | `cluster`, `authentication` | the options of those names |
   | `repairs_off` | the [repairs](effects.md#repairs) that don't run, because no topology of this VM wants them or because they can't |
   | `repair_limits` | why wanted repairs can't run. `:global` is off with `:application_stopped`, `:no_names` or `:unknown_otp`. A part of `:sockets` is off with `:no_tcp_info`, `:old_kernel` or `:tcp_tuned` |
   | `draining` | whether `NativeGossip.drain/1` was called |
@@ -53,6 +53,7 @@ defmodule NativeGossip.Status do
               [
                 findings: [],
                 unheard: [],
+                cluster: nil,
                 authentication: :compatible,
                 repairs_off: [],
                 repair_limits: []
@@ -102,6 +103,7 @@ defmodule NativeGossip.Status do
           topology: term,
           node: node | nil,
           unheard: [node],
+          cluster: String.t() | nil,
           authentication: :compatible | :required,
           repairs_off: [:global | :sockets | :address],
           repair_limits: [atom],
@@ -140,6 +142,7 @@ defmodule NativeGossip.Status do
   def lines(status) do
     sections = [
       node: ["#{status.node || "no name"}"],
+      cluster: cluster(status),
       socket: [socket(status.socket)],
       interface: Enum.map(status.memberships, &membership/1),
       heartbeats: [heartbeats(status)],
@@ -162,6 +165,9 @@ defmodule NativeGossip.Status do
     peers = count(connected + length(status.unheard), "peer")
     "#{topology(status.topology)}: #{peers} connected#{unheard(status.unheard)}#{states}#{flags}"
   end
+
+  defp cluster(%{cluster: label}), do: [label(label)]
+  defp cluster(_status_of_an_older_node), do: []
 
   defp unheard([]), do: ""
   defp unheard(nodes), do: " (#{length(nodes)} not heard)"

@@ -3,7 +3,7 @@ defmodule NativeGossip.FindingTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.{Doctor, Events, Finding, Native, Probe, Status}
-  alias NativeGossip.Diagnosis.{Rules, Table}
+  alias NativeGossip.Diagnosis.{Advice, Rules, Table}
   alias NativeGossip.Topology.Throttle
 
   @ip {10, 0, 0, 6}
@@ -24,6 +24,7 @@ defmodule NativeGossip.FindingTest do
       [node: "b@h", source: {@ip, 1}, target: {@ip, 1}, address: {@ip, 1}, group: @ip] ++
         [cause: :twin, fault: :join, warning: :secret_nil, probe: result(:cookie), step: :bind] ++
         [wanted: {:name, "eth9"}, reason: :down, some: [@eth0], text: "no", name: "app"] ++
+        [allow: ["a@*"], cluster: "app"] ++
         [heartbeat_form: :plain, addresses: [@ip], connected: [:b@h], outcome: :error] ++
         [interface: if(name == :heartbeat_received, do: "eth0", else: @eth0)]
 
@@ -53,7 +54,8 @@ defmodule NativeGossip.FindingTest do
   end
 
   test "where two nodes differ, the advice says which one to change" do
-    for code <- [:undecryptable, :unsealed, :signature, :cluster, :cookie] do
+    for code <-
+          ~w(undecryptable unsealed signature cluster cookie name_form name_forms tls_here tls_there)a do
       assert Table.fix(code) =~ "Only change the node that is left out"
     end
   end
@@ -114,10 +116,50 @@ defmodule NativeGossip.FindingTest do
     assert Table.fix(:cookie_weak) =~ ~r/own cookie.*a secret.*authentication: :required/
   end
 
-  test "only a pair with a node that isn't heard gets the advice for consoles" do
-    fix = &Probe.finding(result(:kept_apart, pair: [:a@h, :b@h], unheard: &1)).fix
-    assert fix.([:b@h]) =~ ~r/:b@h.*--hidden/
-    refute fix.([]) =~ "--hidden"
+  test "all nodes report a pair in the same words, so that the map has it once" do
+    finding = &Probe.finding(result(:kept_apart, pair: [:a@h, :b@h], unheard: &1))
+    assert finding.([:b@h]) == finding.([])
+    assert finding.([]).fix =~ "--hidden"
+  end
+
+  test "if connections keep ending, a restart is named before the network" do
+    for result <- [
+          result(:kept_apart),
+          result(:unstable),
+          result(:unstable, said: :net_tick_timeout)
+        ] do
+      assert [before, _rest] = String.split("#{Probe.finding(result)}", "restart", parts: 2)
+      refute before =~ ~r/reach|net_ticktime|firewall/
+    end
+  end
+
+  test "advice about a firewall that stops heartbeats names TCP first, and the real UDP port" do
+    rows = Enum.flat_map([:host, :network, :config], &Table.rows/1)
+    codes = for {code, _level, _seen, fix} <- rows, fix =~ "firewall", do: code
+    assert :no_echo in codes
+
+    for {code, os} <- [{:alone, :nt} | for(code <- codes, os <- [:linux, :nt], do: {code, os})] do
+      assert [before, rest] =
+               String.split(Advice.fix(code, %{udp_port: 4000}, os), "UDP", parts: 2)
+
+      assert before =~ "TCP"
+      assert rest =~ "4000"
+      refute rest =~ "45892"
+    end
+
+    assert Table.fix(:seeds) =~ "/udp"
+  end
+
+  test "warnings come before infos" do
+    info = Finding.new(:cluster, source: {@ip, 1})
+    warning = Probe.finding(result(:cookie))
+    assert Finding.sort([info, warning]) == [warning, info]
+  end
+
+  test "the README's finding is a real one" do
+    [_, shown] = Regex.run(~r/```text\n(\[cookie\].*?)\n```/s, File.read!("README.md"))
+    finding = Probe.finding(%{result(:cookie) | node: :"my_app@10.0.0.6"})
+    assert String.split(String.replace(shown, " (…)", "")) == String.split("#{finding}")
   end
 
   test "macOS and Windows get their own advice" do

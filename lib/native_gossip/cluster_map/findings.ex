@@ -27,6 +27,7 @@ defmodule NativeGossip.ClusterMap.Findings do
 
     compared =
       (of_hearing ++ Comparison.of_missing_answers(map))
+      |> Enum.map(&put_udp_port(&1, answers, map.node))
       |> Enum.map(&blame_flag(&1, answers))
       |> Enum.map(&attribute/1)
 
@@ -82,6 +83,11 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   defp explained?(%{nodes: nodes}, reported) do
     Enum.any?(reported, &(&1.code in Table.codes(:host) and nodes -- &1.faulty == []))
+  end
+
+  # The first node is the one that doesn't hear. An older version doesn't tell its port, which is usually the asker's.
+  defp put_udp_port(finding, answers, asker) do
+    Finding.put_udp_port(finding, Enum.find_value(finding.nodes ++ [asker], &answers[&1][:port]))
   end
 
   # With one common seed, it is normal that nodes don't hear each other. They only stay apart if a flag keeps `global`

@@ -30,16 +30,28 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   @doc "The most specific advice that there is."
   @spec fix(code :: atom, facts :: map, os :: atom) :: String.t()
-  def fix(code, facts, :nt) when code in [:alone, :no_echo, :fell_silent] do
-    "#{by_facts(code, facts)}. To open the default port in the Windows firewall, run `New-NetFirewallRule " <>
-      "-DisplayName native_gossip -Direction Inbound -Protocol UDP -LocalPort 45892 -Action Allow`"
+  def fix(code, facts, os) do
+    advice = by_os(code, os, errno(facts)) || by_facts(code, facts)
+    advice = if os == :nt, do: for_windows(advice, code, facts[:udp_port]), else: advice
+    with_port(advice, facts[:udp_port])
   end
 
-  def fix(code, facts, os) do
-    case by_os(code, os, errno(facts)) do
-      nil -> by_facts(code, facts)
-      advice -> advice
-    end
+  defp with_port(advice, nil), do: advice
+  defp with_port(advice, port), do: String.replace(advice, Table.udp_port(), &"#{&1} #{port}")
+
+  # The firewall of Windows is on by default.
+  defp for_windows(advice, :alone, port),
+    do: "#{advice}. #{Table.firewall()}. #{windows_rules(port)}"
+
+  defp for_windows(advice, code, port) when code in [:no_echo, :fell_silent] do
+    String.replace(advice, Table.firewall(), &"#{&1}. #{windows_rules(port)}")
+  end
+
+  defp for_windows(advice, _code, _port), do: advice
+
+  defp windows_rules(port) do
+    "On Windows, run `New-NetFirewallRule -DisplayName native_gossip -Direction Inbound -Action Allow` " <>
+      "with `-Protocol TCP -LocalPort PORTS`, then with `-Protocol UDP -LocalPort #{port || "PORT"}`"
   end
 
   # Faults from Rust have the error's number, and those from Erlang its name.
@@ -71,6 +83,15 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   defp by_facts(:not_alive, _facts) do
     if Release.eval?(), do: Release.eval_advice(), else: Table.fix(:not_alive)
+  end
+
+  defp by_facts(:cluster, %{cluster: label}) do
+    "This node has #{Words.label(label)}. #{Table.fix(:cluster)}"
+  end
+
+  defp by_facts(:filtered, %{allow: [_ | _] = patterns} = facts) do
+    own_name = if facts[:excludes_self], do: ", which doesn't even match its own name, #{node()}"
+    "This node allows #{Words.list(patterns, &inspect/1)}#{own_name}. #{Table.fix(:filtered)}"
   end
 
   defp by_facts(:local_only, %{expected: true}) do
@@ -135,7 +156,7 @@ defmodule NativeGossip.Diagnosis.Advice do
   end
 
   defp by_facts(:unstable, %{said: :net_tick_timeout}) do
-    "Check that all nodes have the same net_ticktime, and correct only those that differ. " <>
+    "Unless its host restarts or freezes, check that all nodes have the same net_ticktime, and correct only those that differ. " <>
       "Otherwise the path may drop large packets, since heartbeats pass: " <>
       "compare the MTUs along it"
   end
@@ -156,11 +177,6 @@ defmodule NativeGossip.Diagnosis.Advice do
   defp by_facts(:twin, %{loopback?: true}) do
     "A name that ends in @localhost or @127.0.0.1 is the same on all hosts. Give each node its host's name or address " <>
       "(RELEASE_NODE). If it has its default name, give the host's name a line of its own in /etc/hosts"
-  end
-
-  defp by_facts(:kept_apart, %{unheard: [_ | _] = unheard}) do
-    "No heartbeats arrive from #{Words.list(unheard, &Words.node_name/1)}. Every visible node must be able to dial all others, " <>
-      "so start a console or a tool with --hidden, or use `bin/my_app remote`. For other nodes: #{Table.fix(:kept_apart)}"
   end
 
   defp by_facts(:fell_silent, %{by_seeds?: true}) do

@@ -20,6 +20,9 @@ defmodule NativeGossip.Diagnosis.EventRules do
     :warning
   end
 
+  # The nodes of a cluster usually share their patterns, so these probably match none of them.
+  def level(:packets_refused, %{cause: :filtered, alone: true, excludes_self: true}), do: :warning
+
   def level(:packets_refused, %{cause: cause}), do: Table.level(cause)
   def level(:clock_moved, %{off_ms: 0}), do: :info
   def level(:cluster_awaited, %{names_missing: true}), do: :warning

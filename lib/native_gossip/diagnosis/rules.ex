@@ -22,6 +22,7 @@ defmodule NativeGossip.Diagnosis.Rules do
           problems: [problem],
           hidden: [String.t()],
           twin: %{source: Status.socket_address(), waiting: boolean} | nil,
+          options: map,
           seeds?: boolean,
           alone?: boolean
         }
@@ -66,7 +67,7 @@ defmodule NativeGossip.Diagnosis.Rules do
 
     for {cause, last} <- recent, all? or not from_twin?(cause, recent) do
       fields = %{cause: cause, alone: facts.alone?, heartbeat_form: status.heartbeat_form}
-      {:packets_refused, Map.merge(last, fields)}
+      Event.refusal(Map.merge(last, fields), facts[:options])
     end
   end
 

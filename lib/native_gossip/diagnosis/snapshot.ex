@@ -2,7 +2,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   @moduledoc false
   # The facts about a topology at one moment, and the status that follows from them.
 
-  alias NativeGossip.{Native, Peer, Status}
+  alias NativeGossip.{Finding, Native, Peer, Status}
   alias NativeGossip.Diagnosis.{Causes, MnesiaWatch, Rules}
   alias NativeGossip.Repair.{GlobalGuard, Limits}
   alias NativeGossip.Topology.{Entry, Event, Loop, NodeWatch}
@@ -89,6 +89,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
       problems: of_heartbeats,
       hidden: reading.hidden,
       twin: fields.twin,
+      options: options,
       seeds?: options.seeds != [],
       alone?: fields.heard == 0
     }
@@ -98,8 +99,10 @@ defmodule NativeGossip.Diagnosis.Snapshot do
         Peer.new(peer, failing[peer.name][:probe], peer.name in reading.hidden)
       end
 
+    findings = Rules.of_topology(status, facts, warnings)
+
     %{
-      status: %{status | findings: Rules.of_topology(status, facts, warnings)},
+      status: %{status | findings: Enum.map(findings, &Finding.put_udp_port(&1, options.port))},
       peers: peers,
       failing: failing,
       unconnected: fields.unconnected
@@ -111,6 +114,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     %{
       struct(Status, fields)
       | topology: topology,
+        cluster: options.cluster,
         authentication: options.authentication,
         unheard: fields.unheard -- Node.list(:hidden),
         counters: Map.new(fields.counters),

@@ -2,7 +2,7 @@ defmodule NativeGossip.Diagnosis.Table do
   @moduledoc false
   # Every finding: its code, its level, what was seen (with facts in braces) and what to do.
   # A row names a cause only if there is proof. Otherwise it lists checks, the most likely cause first.
-  # Findings are reported in this order, so that causes come before their effects.
+  # Findings of one level are reported in this order, so that causes come before their effects.
 
   @by_address "in a release, RELEASE_DISTRIBUTION=name and RELEASE_NODE=app@ADDRESS"
 
@@ -17,6 +17,12 @@ defmodule NativeGossip.Diagnosis.Table do
 
   # During a blue/green deploy, the two releases on a host share their port.
   @shared_port "With seeds, check whether nodes on one host share the UDP port: only one of them gets a seed's packets"
+
+  # A node that is heard but can't be dialled makes `global` cut others, so the order matters. `Advice` adds the port's number.
+  @udp_port "the topology's UDP port"
+  @firewall "In a firewall, open the TCP ports of the distribution and epmd first, then #{@udp_port}"
+
+  @same_kind "Start the nodes with the same kind of name: --sname, or --name with a full host name or an address (#{@by_address}). #{@left_out}"
 
   @host [
     {:not_alive, :warning, "this node has no name, so it sends no heartbeats and can't connect",
@@ -39,11 +45,11 @@ defmodule NativeGossip.Diagnosis.Table do
      "can't join {group} on {missing} of {of} interfaces, including {some}: {text}",
      "List the interfaces you need in multicast_if. On Linux, you can raise net.ipv4.igmp_max_memberships"},
     {:send_by, :warning, "can't send to {target} on {interface}: {text}",
-     "Check this host's firewall and routes"},
+     "Check this host's firewall and routes. #{@firewall}"},
     {:send_to, :warning, "can't send to {target}: {text}",
-     "Check this host's firewall and routes"},
+     "Check this host's firewall and routes. #{@firewall}"},
     {:no_echo, :warning, "this host's own packets to {group} don't come back on {interface}",
-     "Check that this host's firewall lets UDP to the topology's port in, and that a broadcast address is that of its network"},
+     "#{@firewall}. If you have set a broadcast address, check that it is that of this host's network"},
     {:no_multicast, :warning,
      "multicast is switched off on {interface}, and no other host is heard",
      "Switch it on, choose another interface with multicast_if, or use seeds"}
@@ -51,7 +57,7 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @packets [
     {:undecryptable, :warning, "packets from {source} can't be decrypted with this node's secret",
-     "If the sender belongs to this cluster, give both nodes the same secret. #{@left_out}"},
+     "If the sender belongs to this cluster, give both nodes the same secret, in which quotes and whitespace count. #{@left_out}"},
     {:unsealed, :warning, "heartbeats from {source} are plain, but this node has a secret",
      "Give both nodes the same secret. #{@left_out}. #{@in_rounds}"},
     {:signature, :warning,
@@ -79,7 +85,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "If the sender belongs to this cluster, give both nodes the same cluster option, or none. #{@left_out}"},
     {:filtered, :info,
      "heartbeats from {source} have a node name that the option allow doesn't match",
-     "If the sender belongs to this cluster, add a pattern for it"},
+     "If the sender belongs to this cluster, correct the patterns, or add one for it"},
     {:over_limit, :info, "packets from {source} are too long, or bring too many new node names",
      "If the names are real, raise max_peers"}
   ]
@@ -89,8 +95,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:invalid_name, :warning, "that isn't a node name",
      "Node names look like app@10.0.0.5 or app@host"},
     {:own_name, :warning, "it has the same name as this node", "Rename one of them"},
-    {:name_form, :warning, "this node uses {domain}, and {host} isn't such a name",
-     "Start all nodes with --sname, or all with --name and a full host name or an address (#{@by_address}). #{@splits}"},
+    {:name_form, :warning, "this node uses {domain}, and {host} isn't such a name", @same_kind},
     {:not_allowed_here, :warning, "it isn't on this node's :net_kernel.allow/1 list",
      "Pass it to :net_kernel.allow/1 on this node"},
     {:net_kernel_busy, :warning, "this node's net_kernel didn't answer within {timeout_ms}",
@@ -139,9 +144,9 @@ defmodule NativeGossip.Diagnosis.Table do
     {:closed, :warning, "{endpoint} closed the connection at the start of the handshake",
      "Read the other node's log. #{@overload}"},
     {:tls_there, :warning, "it uses TLS, and this node doesn't",
-     "Start all nodes with -proto_dist inet_tls, or none. #{@splits}"},
+     "Start both nodes with -proto_dist inet_tls, or neither. #{@left_out}"},
     {:tls_here, :warning, "this node uses TLS, and the other one doesn't",
-     "Start all nodes with -proto_dist inet_tls, or none. #{@splits}"},
+     "Start both nodes with -proto_dist inet_tls, or neither. #{@left_out}"},
     {:tls_both, :warning, "the TLS handshake failed: {reason}",
      "Compare the PEM files or certificates of both nodes, then their clocks and their -ssl_dist_optfile"},
     {:not_a_node, :warning, "{endpoint} answers, but not like an Erlang node",
@@ -155,15 +160,18 @@ defmodule NativeGossip.Diagnosis.Table do
        "Otherwise this node's OTP is too old for it"},
     {:cookie, :warning, "the nodes have different cookies",
      "Give both nodes the same cookie. #{@left_out}"},
-    {:kept_apart, :warning, "`global` cuts connections because {pair} can't reach each other",
-     "Read the status of those two. If it names no obstacle, check that neither has dist_auto_connect set, " <>
+    {:kept_apart, :warning,
+     "`global` cuts connections because of {pair}: one of them keeps restarting, or they can't reach each other",
+     "Check whether one of them crashes. If one is a console or a tool, start it with --hidden. " <>
+       "Otherwise read the status of both. If it names no obstacle, check that neither has dist_auto_connect set, " <>
        "then test the path with a doctor on both hosts (options answer and to). #{@overload}"},
     {:disconnected, :warning,
      "this node keeps closing the connection, and `global` logged no reason",
      "Look for calls to Node.disconnect/1, for example in another libcluster strategy. " <>
-       "If Logger hides warnings, it may still be `global`"},
+       "If Logger hides warnings, it may still be `global`, as when a node keeps restarting"},
     {:unstable, :warning, "it keeps ending",
-     "Check that all nodes have the same net_ticktime, and correct only those that differ. Then read the other node's log, and look for crashes and for firewalls that drop idle connections. " <>
+     "Check in its log whether the other node crashes or restarts. Otherwise check that all nodes have the same net_ticktime, " <>
+       "and correct only those that differ. Then look for firewalls that drop idle connections. " <>
        @overload},
     {:timed_out, :warning,
      "Erlang gave up after {timeout_ms}, although {endpoint} answers a probe",
@@ -183,31 +191,31 @@ defmodule NativeGossip.Diagnosis.Table do
      "Check whether it is suspended, overloaded or cut off"},
     {:failed, :warning, "{node} couldn't report its peers: {reason}", "Read its log"},
     {:name_forms, :warning, "some nodes have long names ({long}), others short ones ({short})",
-     "Start all nodes with --name, or all with --sname. #{@splits}"},
+     @same_kind},
     {:not_connected, :warning, "unable to connect to {node}, although its heartbeats arrive",
      "If this lasts, NativeGossip.Doctor.run/0 looks for the cause. #{@overload}"},
     {:hears_nobody, :warning, "{node} doesn't hear any other node",
-     "Check its secret, its multicast_if, and that its firewall lets UDP in. #{@shared_port}"},
+     "Check its secret and its multicast_if. #{@firewall}. #{@shared_port}"},
     {:heard_by_nobody, :warning, "no other node hears {node}",
-     "Check its secret, its multicast_if, and that its firewall lets UDP out"},
+     "Check its secret, its multicast_if, and what its firewall lets out. #{@firewall}"},
     {:one_way, :warning, "{node} doesn't hear {others}, although the other direction works",
-     "Check that the receiver's firewall lets UDP in, then the switch (IGMP snooping). #{@shared_port}"},
+     "Check the receiver's firewall, then the switch (IGMP snooping). #{@firewall}. #{@shared_port}"},
     {:not_heard, :warning, "{node} doesn't hear {others}, although other nodes do",
-     "Check that the receiver's firewall lets UDP in, then the switch (IGMP snooping). #{@shared_port}"},
+     "Check the receiver's firewall, then the switch (IGMP snooping). #{@firewall}. #{@shared_port}"},
     {:apart, :warning, "no heartbeats pass between {node} and {others}",
      "Compare their options, then test the path with a doctor on both hosts (options answer and to). #{@shared_port}"},
     {:lossy, :warning, "{missing} of {of} packets from {sender} were lost",
      "Look for a bad cable, a full queue or weak Wi-Fi"},
     {:multicast_lost, :warning, "{host} receives unicast, but not packets sent to {target}",
-     "Check the firewalls and the switch (IGMP snooping needs a querier), or use seeds"},
+     "#{@firewall}. Otherwise check the switch (IGMP snooping needs a querier), or use seeds"},
     {:unicast_lost, :warning, "{host} receives packets sent to {target}, but not unicast",
      "If that host runs macOS or BSD, its nodes take the unicast from the doctor, so test again when none runs there. " <>
-       "Otherwise, if you use seeds, let UDP to this port through the firewalls"},
+       "Otherwise this only matters with seeds. #{@firewall}"},
     {:to_unanswered, :warning, "no doctor answers at {host}: {reason}",
-     "Run one there with answer: true (in Mix, --answer). If it is running, check the address and the firewalls"},
+     "Run one there with answer: true (in Mix, --answer). If it is running, check the address. #{@firewall}"},
     {:fell_silent, :warning, "{node} is connected, but its heartbeats have stopped",
      "Check that the node isn't frozen or cut off, that its strategy runs, and that its dirty IO schedulers aren't all blocked. " <>
-       "Then check the firewalls and the switch (IGMP snooping needs a querier)"},
+       "Then check the switch (IGMP snooping needs a querier). #{@firewall}"},
     {:global_stuck, :warning,
      "`global` keeps waiting for {node}, so nodes lack each other's names, and a singleton may run twice",
      "#{@overload}. Otherwise look for a function that hangs while it resolves a name conflict, and restart its node"},
@@ -238,7 +246,8 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @seeds [
     {:seeds, :warning, "can't reach {failing} of {of} seeds, including {some}: {text}",
-     "Check that nodes run there, then the routes and the firewalls"},
+     "Check that nodes run there. #{@firewall}. " <>
+       "A seed must lead to the UDP port of its topology, which Docker only publishes with /udp. Then check the routes"},
     {:seed_unresolved, :warning, "can't resolve the seed {name}: {reason}",
      "If it is a service, check that it lists running nodes. Otherwise check its spelling and the DNS"},
     {:seeds_cut, :warning,
@@ -321,6 +330,14 @@ defmodule NativeGossip.Diagnosis.Table do
   @doc "A cause of missing heartbeats that only exists with seeds."
   @spec shared_port() :: String.t()
   def shared_port, do: @shared_port
+
+  @doc "How to let heartbeats in."
+  @spec firewall() :: String.t()
+  def firewall, do: @firewall
+
+  @doc "What advice calls the port of heartbeats."
+  @spec udp_port() :: String.t()
+  def udp_port, do: @udp_port
 
   @doc "The safe way to a new secret."
   @spec in_rounds() :: String.t()

@@ -28,6 +28,8 @@ defmodule NativeGossip.Doctor.Findings do
 
     alone? = alone?(facts)
     all = if alone?, do: Rules.add_alone(all, facts.status, facts.options.seeds > 0), else: all
+    {_group, port} = facts.status.socket.target
+    all = Enum.map(all, &Finding.put_udp_port(&1, port))
     {notes, findings} = all |> Finding.sort() |> Enum.split_with(&note?(&1, alone?))
 
     cond do

@@ -72,6 +72,11 @@ defmodule NativeGossip.Output.Words do
   def span(ms) when ms < 180_000_000, do: "#{round(ms / 3_600_000)} h"
   def span(ms), do: "#{round(ms / 86_400_000)} days"
 
+  @doc "The option `cluster`, so that its own quotes can be seen."
+  @spec label(String.t() | nil) :: String.t()
+  def label(nil), do: "no label"
+  def label(label), do: printable(inspect(label, binaries: :as_strings))
+
   @spec topology(term) :: String.t()
   def topology(name) when is_atom(name), do: Atom.to_string(name)
   def topology(name), do: inspect(name)

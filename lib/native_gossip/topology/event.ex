@@ -2,6 +2,8 @@ defmodule NativeGossip.Topology.Event do
   @moduledoc false
   # The facts that a topology reports, as telemetry events. `NativeGossip.Events` describes them to users.
 
+  alias NativeGossip.Native
+
   # Name, telemetry event, log level, fields, meaning.
   @table [
     {:heartbeat_sent, [:heartbeat, :sent], :debug, [],
@@ -69,9 +71,9 @@ defmodule NativeGossip.Topology.Event do
 
   @of_faults ~w(step address group interface wanted reason target failing missing of some code text)a
   @optional [
-    fault_raised: [:expected | @of_faults],
+    fault_raised: [:expected, :udp_port | @of_faults],
     fault_cleared: @of_faults,
-    packets_refused: [:alone, :heartbeat_form],
+    packets_refused: [:alone, :heartbeat_form, :cluster, :allow, :excludes_self],
     peer_connected: [:address],
     peer_unreachable: [:probing],
     peer_disconnected: [:heartbeats_arrive],
@@ -112,6 +114,19 @@ defmodule NativeGossip.Topology.Event do
   end
 
   def fault(fields, _seeds_suffice?), do: {:fault_raised, fields}
+
+  @doc "The event of refused packets, with the option that has refused them."
+  @spec refusal(fields :: map, options :: map) :: {:packets_refused, map}
+  def refusal(%{cause: :cluster} = fields, %{cluster: label}) do
+    {:packets_refused, Map.put(fields, :cluster, label)}
+  end
+
+  def refusal(%{cause: :filtered} = fields, %{allow: patterns}) do
+    excludes_self? = Node.alive?() and not Enum.any?(patterns, &Native.matches?(&1, "#{node()}"))
+    {:packets_refused, Map.merge(fields, %{allow: patterns, excludes_self: excludes_self?})}
+  end
+
+  def refusal(fields, _options), do: {:packets_refused, fields}
 
   @doc "How the heartbeats of a cluster with another secret are refused. They only matter to a node that has no peers."
   @spec foreign_causes() :: [:undecryptable | :unsealed | :signature | :malformed, ...]

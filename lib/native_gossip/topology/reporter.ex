@@ -18,7 +18,7 @@ defmodule NativeGossip.Topology.Reporter do
   # Another cluster's packets are a warning on a node without peers. But one that starts may hear them before its first peer,
   # so it holds them back for this many ms.
   @start_ms 3_000
-  @held_causes [:cluster | Event.foreign_causes()]
+  @held_causes [:cluster, :filtered | Event.foreign_causes()]
 
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
@@ -81,8 +81,12 @@ defmodule NativeGossip.Topology.Reporter do
   # `NodeWatch` returns this event with the field `expected`, unless the node has a name by now.
   defp expand({:node_unnamed, _fields}, entry), do: NodeWatch.warnings(entry)
 
-  defp expand({name, fields}, entry) when name in [:group_joined, :packets_refused] do
-    [{name, Map.put(fields, :heartbeat_form, entry.heartbeat_form)}]
+  defp expand({:group_joined, fields}, entry) do
+    [{:group_joined, Map.put(fields, :heartbeat_form, entry.heartbeat_form)}]
+  end
+
+  defp expand({:packets_refused, fields}, entry) do
+    [Event.refusal(Map.put(fields, :heartbeat_form, entry.heartbeat_form), entry.options)]
   end
 
   defp expand({:peer_unreachable, fields}, entry) do
@@ -107,7 +111,10 @@ defmodule NativeGossip.Topology.Reporter do
     [{:peer_disconnected, Map.delete(fields, :heard_ms)}]
   end
 
-  defp expand({:fault_raised, fault}, entry), do: [Event.fault(fault, entry.options.seeds != [])]
+  defp expand({:fault_raised, fault}, %{options: options}) do
+    [Event.fault(Map.put(fault, :udp_port, options.port), options.seeds != [])]
+  end
+
   defp expand(event, _entry), do: [event]
 
   # The connection's remote address, if no heartbeats come from it. The peer's name may resolve to another network than

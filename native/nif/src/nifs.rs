@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, io, net::SocketAddr, time::Duration};
 
-use native_gossip_core::Report;
+use native_gossip_core::{Glob, Report};
 use native_gossip_net::Command;
 use rustler::{Atom, Env, Error, NifResult, ResourceArc, Term, types::atom::ok};
 
@@ -155,6 +155,11 @@ fn loops() -> usize {
 #[rustler::nif]
 fn log_pause(lines: u32) -> u64 {
     terms::millis(native_gossip_core::log_pause(lines))
+}
+
+#[rustler::nif(name = "matches?")]
+fn matches(pattern: &str, name: &str) -> bool {
+    Glob::new(pattern).matches(name)
 }
 
 #[rustler::nif]

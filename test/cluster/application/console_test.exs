@@ -40,10 +40,13 @@ defmodule NativeGossip.Cluster.Application.ConsoleTest do
 
     advice = fn ->
       Beam.call(console, Node, :connect, [one.name])
-      for beam <- beams, %{code: :kept_apart, fix: fix} <- Lan.status(beam).findings, do: fix
+
+      for beam <- beams,
+          %{code: :kept_apart} = finding <- Lan.status(beam).findings,
+          do: "#{finding}"
     end
 
-    about_console? = &(&1 =~ ~r/from :"console@.*--hidden/)
+    about_console? = &(&1 =~ ~r/:"console@.*--hidden/)
     assert Await.until("it is named", advice, &Enum.any?(&1, about_console?), within: 120_000)
   end
 end

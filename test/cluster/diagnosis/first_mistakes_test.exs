@@ -1,0 +1,111 @@
+defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
+  @moduledoc "A new user's mistakes show in a finding, and doing what it says forms the cluster."
+  use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
+
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Namespace}
+  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.{Global, Manual}
+
+  defp start(host, options) do
+    host |> Lan.room() |> Lan.child([heartbeat_interval: 300] ++ options)
+  end
+
+  defp reconfigure(beam, options) do
+    Beam.call(beam, Inside, :stop_application, [])
+    Lan.child(beam, options)
+  end
+
+  # The log and the status have to agree.
+  defp await_finding(beam, level, code) do
+    logged = fn -> Enum.find(Lan.lines(beam, level), &String.starts_with?(&1, "[#{code}] ")) end
+    line = Await.until("#{code} is logged", logged, & &1)
+    assert [%{level: ^level, code: ^code, fix: fix} | _] = Lan.status(beam).findings
+    assert line =~ fix
+    line
+  end
+
+  test "opening a firewall in the manual's order costs no connection", %{network: network} do
+    [walled | open] = Enum.map(1..3, &Lan.host(network, &1))
+
+    Namespace.run(walled.enter, [
+      "nft",
+      "table inet filter { chain input { type filter hook input priority 0; policy drop; " <>
+        "iif lo accept; ct state established accept; }; }"
+    ])
+
+    [one, _other] = healthy = Enum.map(open, &start(&1, port: 4000))
+    Global.await_sync(healthy)
+    Lan.count_losses(one)
+
+    ports = ~w(-kernel inet_dist_listen_min 9100 inet_dist_listen_max 9110)
+
+    join = fn ->
+      walled |> Lan.room(args: ports) |> Lan.child(port: 4000, heartbeat_interval: 300)
+    end
+
+    new = join.()
+    assert await_finding(new, :warning, :no_echo) =~ ~r/TCP.*first.*UDP port 4000/
+
+    for [_, rule] <- Regex.scan(~r/^# nft (.*)$/m, File.read!("docs/operations.md")) do
+      Namespace.run(walled.enter, ["nft", String.replace(rule, "45892", "4000")])
+      Lan.await_heartbeats(new, 3)
+    end
+
+    Global.await_sync([new | healthy])
+    assert Lan.losses(one) == []
+
+    Beam.stop(new)
+    Global.await_sync([join.() | healthy])
+  end
+
+  test "the map names the UDP port of a node that hears no other", %{network: network} do
+    [deaf | others] = hosts = Enum.map(1..3, &Lan.host(network, &1))
+    for other <- others, do: Filter.drop_udp_of(deaf, other, 4000)
+    [_, beam, _] = beams = Enum.map(hosts, &Lan.beam/1)
+    Enum.each(beams, &Lan.join(&1, port: 4000))
+
+    map = fn -> to_string(Beam.call(beam, NativeGossip, :map, [:lan])) end
+    assert Await.until("it is named", map, &(&1 =~ "[hears_nobody]")) =~ "UDP port 4000"
+  end
+
+  test "allow only warns if it keeps out the node's own name too", %{network: network} do
+    mistaken = start(Lan.host(network, 1), allow: "App@*, db@*")
+    picky = start(Lan.host(network, 2), allow: "*@room2")
+    assert await_finding(mistaken, :warning, :filtered) =~ ~s("App@*", "db@*")
+    assert await_finding(picky, :info, :filtered) =~ ~s("*@room2")
+
+    Global.await_sync(Enum.map([mistaken, picky], &reconfigure(&1, allow: ~s("app@*"))))
+  end
+
+  test "the quotes of a label count, and can be seen", %{network: network} do
+    quoted = start(Lan.host(network, 1), cluster: "'app'")
+    bare = start(Lan.host(network, 2), cluster: "app")
+    assert await_finding(quoted, :warning, :cluster) =~ ~s("'app'")
+    assert to_string(Lan.status(quoted)) =~ ~r/^ +cluster +"'app'"$/m
+
+    Global.await_sync([reconfigure(quoted, cluster: "app"), bare])
+  end
+
+  test "seeds replace a list of hosts node by node, without multicast", %{network: network} do
+    hosts = Enum.map(5..7, &Lan.host(network, &1))
+    Enum.each(hosts, &Filter.only_unicast/1)
+
+    start = fn host, title ->
+      text = "docs/upgrading.md" |> Manual.block(title) |> String.replace("10.0.0.", "10.77.0.")
+      {topologies, []} = Code.eval_string("[#{text}]")
+      tap(Lan.beam(host, name: "my_app"), &Beam.call(&1, Inside, :start_cluster, [topologies]))
+    end
+
+    [first | rest] = old = Enum.map(hosts, &Lan.beam(&1, name: "my_app"))
+    Enum.each(rest, &Global.connect(first, &1))
+    Global.await_sync(old)
+
+    for title <- ["round 1, with both topologies", "round 2, with seeds"],
+        host <- hosts,
+        reduce: old do
+      [replaced | running] ->
+        Beam.stop(replaced)
+        tap(running ++ [start.(host, title)], &Global.await_sync/1)
+    end
+  end
+end
