@@ -112,12 +112,12 @@ defmodule NativeGossip.Resolve.Dialler do
 
   defp expected?(target), do: Otp.Global.expects?(String.to_existing_atom(node_name(target)))
 
-  defp choose(target, entry, place) do
-    lookup = look_up(target)
+  defp choose(target, entry, place), do: sure_or(target, place, &race(target, entry, place, &1))
 
-    with :unsure <- Route.sure(lookup, place, target.family) do
-      race(target, entry, place, lookup)
-    end
+  # Only a route that isn't sure is checked. `check` gets the result of the lookup.
+  defp sure_or(target, place, check) do
+    lookup = look_up(target)
+    with :unsure <- Route.sure(lookup, place, target.family), do: check.(lookup)
   end
 
   defp race(target, entry, place, lookup) do
@@ -221,8 +221,11 @@ defmodule NativeGossip.Resolve.Dialler do
   # Erlang's way already runs beside the search. Racing it here too would make the next round wait for the name server.
   defp by_new_heartbeat(target) do
     case heard(target) do
-      {_entry, %{gone: false} = place} -> by_place(target, place, named_address(target), nil)
-      _unheard_or_gone -> {:error, :unheard}
+      {_entry, %{gone: false} = place} ->
+        sure_or(target, place, &by_place(target, place, address_or_nil(&1), nil))
+
+      _unheard_or_gone ->
+        {:error, :unheard}
     end
   end
 
