@@ -9,6 +9,7 @@ defmodule NativeGossip.Options do
   """
 
   alias NativeGossip.Options.{Address, Keys, Rules, Schema, Type}
+  alias NativeGossip.Output.Words
 
   @derive {Inspect, except: [:secret]}
   defstruct for {name, spec} <- Schema.all(), do: {name, spec[:default]}
@@ -69,7 +70,7 @@ defmodule NativeGossip.Options do
     values = for {name, spec} <- Schema.all(), do: {name, value!(config, name, spec, topology)}
     options = __MODULE__ |> struct!(values) |> complete(config)
 
-    case Rules.conflict(without_quoted_interfaces(options, config)) do
+    case Rules.conflict(options) do
       nil -> options
       {name, expected, given} -> refuse!(topology, "option #{inspect(name)}", expected, given)
     end
@@ -87,11 +88,6 @@ defmodule NativeGossip.Options do
   @doc false
   @spec max_seeds() :: 256
   defdelegate max_seeds, to: Schema
-
-  # Up to 0.3.1, a config starts with a quoted address of the wrong family, so it still has to. A finding reports the address.
-  defp without_quoted_interfaces(options, config) do
-    if Type.quoted?(config[:multicast_if]), do: %{options | multicast_if: nil}, else: options
-  end
 
   defp check_keys!(config, topology) do
     if not Keyword.keyword?(config), do: refuse!(topology, "config", "a keyword list", @hidden)
@@ -135,7 +131,7 @@ defmodule NativeGossip.Options do
     %{
       options
       | if_addr: if_addr(options, config),
-        multicast_if: multicast_if(options),
+        multicast_if: options |> multicast_if() |> keep_quotes(options, config),
         broadcast_only:
           options.broadcast_only == true or not Address.multicast?(options.multicast_addr),
         warn_interfaces: warn_interfaces?(options),
@@ -158,6 +154,17 @@ defmodule NativeGossip.Options do
 
   defp multicast_if(%{multicast_if: interfaces}) do
     if :all in interfaces, do: :all, else: interfaces
+  end
+
+  # Versions up to 0.3.1 start with a quoted address of the wrong family, so it stays the name of a missing interface.
+  defp keep_quotes(interfaces, options, config) do
+    wrong? = &(is_tuple(&1) and Address.family(&1) != Address.family(options.multicast_addr))
+
+    if is_list(interfaces) and Type.quoted?(config[:multicast_if]) do
+      Enum.map(interfaces, &if(wrong?.(&1), do: inspect(Words.address(&1)), else: &1))
+    else
+      interfaces
+    end
   end
 
   defp wanted?(_repair, all?) when is_boolean(all?), do: all?

@@ -3,6 +3,7 @@ defmodule NativeGossip.FindingTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.{Doctor, Events, Finding, Native, Probe, Status}
+  alias NativeGossip.ClusterMap.Reports
   alias NativeGossip.Diagnosis.{Advice, Rules, Table}
   alias NativeGossip.Topology.Throttle
 
@@ -118,8 +119,8 @@ defmodule NativeGossip.FindingTest do
 
   test "all nodes report a pair in the same words, so that the map has it once" do
     finding = &Probe.finding(result(:kept_apart, pair: [:a@h, :b@h], unheard: &1))
-    assert finding.([:b@h]) == finding.([])
-    assert finding.([]).fix =~ "--hidden"
+    assert [merged] = Reports.merge([{"a@h", finding.([:b@h])}, {"c@h", finding.([])}])
+    assert merged.fix =~ "--hidden"
   end
 
   test "if connections keep ending, a restart is named before the network" do
@@ -170,7 +171,7 @@ defmodule NativeGossip.FindingTest do
           {{:unix, :darwin}, :send_to, [posix: :ehostunreach], "Local Network"},
           {{:win32, :nt}, :socket, [code: 10_013], "Cluster.Strategy.Gossip"},
           {{:win32, :nt}, :socket, [code: 10_048], "Cluster.Strategy.Gossip"},
-          {{:win32, :nt}, :alone, [], "New-NetFirewallRule"}
+          {{:win32, :nt}, :alone, [], ~r/`New-NetFirewallRule[^`]*-LocalPort/}
         ] do
       assert Finding.new(code, error ++ facts, os).fix =~ advice
       refute Finding.new(code, error ++ facts, {:unix, :linux}).fix =~ advice

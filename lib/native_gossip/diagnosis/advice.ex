@@ -25,8 +25,8 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   @shared_options [:port, :multicast_addr, :broadcast_only]
 
-  # With these, libcluster's other strategies and dns_cluster say where their peers are.
-  @peer_options ~w(host hosts nodes peers query service service_name kubernetes_service_name kubernetes_selector)a
+  # How the keys end with which other strategies and dns_cluster name their peers.
+  @peer_endings ~w(host hosts nodes peers query service service_name selector)
 
   @doc "The most specific advice that there is."
   @spec fix(code :: atom, facts :: map, os :: atom) :: String.t()
@@ -50,8 +50,8 @@ defmodule NativeGossip.Diagnosis.Advice do
   defp for_windows(advice, _code, _port), do: advice
 
   defp windows_rules(port) do
-    "On Windows, run `New-NetFirewallRule -DisplayName native_gossip -Direction Inbound -Action Allow` " <>
-      "with `-Protocol TCP -LocalPort PORTS`, then with `-Protocol UDP -LocalPort #{port || "PORT"}`"
+    "On Windows, run `New-NetFirewallRule -DisplayName native_gossip -Direction Inbound -Protocol TCP -LocalPort 9100-9110,4369 -Action Allow` " <>
+      "with your ports, then the same with `-Protocol UDP -LocalPort #{port || "PORT"}`"
   end
 
   # Faults from Rust have the error's number, and those from Erlang its name.
@@ -64,13 +64,12 @@ defmodule NativeGossip.Diagnosis.Advice do
     "To turn discovery off, use `config :native_gossip, enabled: false`"
   end
 
-  defp by_facts(:unknown_option, %{option: option}) when option in @peer_options do
-    "Replace it with seeds, which takes hosts and not node names, as in seeds: [\"10.0.0.6\"]. " <>
-      "A DNS name or a headless service stands for all its addresses"
+  defp by_facts(:unknown_option, %{option: :config}) do
+    "Move the options in it up one level. #{Table.in_rounds()}"
   end
 
-  defp by_facts(:unknown_option, %{option: option}) when option in [:config, :topologies] do
-    "Move the options in it up, as in {NativeGossip, secret: secret}. #{Table.in_rounds()}"
+  defp by_facts(:unknown_option, %{option: :topologies}) do
+    "Move the options of the topology's config here, as in {NativeGossip, secret: secret}. #{Table.in_rounds()}"
   end
 
   defp by_facts(:unknown_option, %{suggestion: option}) when option in @shared_options do
@@ -79,6 +78,15 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   defp by_facts(:unknown_option, %{suggestion: option}) when option != nil do
     "Did you mean #{inspect(option)}?"
+  end
+
+  defp by_facts(:unknown_option, %{option: option}) do
+    if String.ends_with?("#{option}", @peer_endings) do
+      "Replace it with seeds, which takes hosts and not node names, as in seeds: [\"10.0.0.6\"]. " <>
+        "A DNS name or a headless service stands for all its addresses"
+    else
+      Table.fix(:unknown_option)
+    end
   end
 
   defp by_facts(:not_alive, _facts) do
@@ -152,7 +160,7 @@ defmodule NativeGossip.Diagnosis.Advice do
   end
 
   defp by_facts(:port_filtered, %{heard?: true}) do
-    "Check that the firewalls let it through (inet_dist_listen_min and inet_dist_listen_max fix the port)"
+    "Check that the firewalls let the port through. #{Table.pin_ports()}"
   end
 
   defp by_facts(:unstable, %{said: :net_tick_timeout}) do

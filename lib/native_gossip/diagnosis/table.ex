@@ -20,9 +20,13 @@ defmodule NativeGossip.Diagnosis.Table do
 
   # A node that is heard but can't be dialled makes `global` cut others, so the order matters. `Advice` adds the port's number.
   @udp_port "the topology's UDP port"
-  @firewall "In a firewall, open the TCP ports of the distribution and epmd first, then #{@udp_port}"
+  @firewall "Behind a firewall, pin and open the TCP ports of the distribution and epmd first, then #{@udp_port} " <>
+              "(see \"Prepare the network\" in the manual)"
 
-  @same_kind "Start the nodes with the same kind of name: --sname, or --name with a full host name or an address (#{@by_address}). #{@left_out}"
+  @pin_ports "To pin it, put -kernel inet_dist_listen_min 9100 inet_dist_listen_max 9110 in rel/vm.args.eex"
+
+  @same_kind "Start the nodes with the same kind of name: --sname (in a release, RELEASE_DISTRIBUTION=sname and no dots in RELEASE_NODE), " <>
+               "or --name with a full host name or an address (#{@by_address}). #{@left_out}"
 
   @host [
     {:not_alive, :warning, "this node has no name, so it sends no heartbeats and can't connect",
@@ -136,8 +140,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "Check the firewalls, and that the node listens on this address (inet_dist_use_interface)"},
     {:port_filtered, :warning,
      "its distribution port {endpoint} didn't answer within {timeout_ms}",
-     "Check that the firewalls let it through (inet_dist_listen_min and inet_dist_listen_max fix the port), " <>
-       "and that the node isn't suspended"},
+     "Check that the node isn't suspended, and that the firewalls let the port through. #{@pin_ports}"},
     {:silent, :warning,
      "{endpoint} accepted the connection, but didn't answer within {timeout_ms}",
      "Check whether the node is suspended (`ps` shows state T) or waiting for the DNS. #{@overload}"},
@@ -159,7 +162,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "If it already calls :net_kernel.allow/1, add this node there: a first call would shut out all others. " <>
        "Otherwise this node's OTP is too old for it"},
     {:cookie, :warning, "the nodes have different cookies",
-     "Give both nodes the same cookie. #{@left_out}"},
+     "Give both nodes the same cookie, in which whitespace counts. #{@left_out}"},
     {:kept_apart, :warning,
      "`global` cuts connections because of {pair}: one of them keeps restarting, or they can't reach each other",
      "Check whether one of them crashes. If one is a console or a tool, start it with --hidden. " <>
@@ -247,7 +250,8 @@ defmodule NativeGossip.Diagnosis.Table do
   @seeds [
     {:seeds, :warning, "can't reach {failing} of {of} seeds, including {some}: {text}",
      "Check that nodes run there. #{@firewall}. " <>
-       "A seed must lead to the UDP port of its topology, which Docker only publishes with /udp. Then check the routes"},
+       "Docker only publishes that with /udp. Only give a seed another port if its topology has that UDP port, and then open that one. " <>
+       "Also check the routes"},
     {:seed_unresolved, :warning, "can't resolve the seed {name}: {reason}",
      "If it is a service, check that it lists running nodes. Otherwise check its spelling and the DNS"},
     {:seeds_cut, :warning,
@@ -334,6 +338,10 @@ defmodule NativeGossip.Diagnosis.Table do
   @doc "How to let heartbeats in."
   @spec firewall() :: String.t()
   def firewall, do: @firewall
+
+  @doc "The port of the distribution is random by default."
+  @spec pin_ports() :: String.t()
+  def pin_ports, do: @pin_ports
 
   @doc "What advice calls the port of heartbeats."
   @spec udp_port() :: String.t()

@@ -57,7 +57,7 @@ defmodule NativeGossip.Options.Child do
 
   # This key isn't an option. `Options.Rules` reads it, and raises the finding `local_only` from an info to a warning.
   defp warning_mark(given) do
-    if meant_for_the_network?(given) and not only_loopback?(given) do
+    if meant_for_the_network?(given) and not only_loopback?(given) and not Release.eval?() do
       [{__MODULE__, :secret_forgotten}]
     else
       []

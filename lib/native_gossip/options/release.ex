@@ -14,7 +14,8 @@ defmodule NativeGossip.Options.Release do
   @doc "Why `eval` has no name and doesn't see the topologies of the server."
   @spec eval_advice() :: String.t()
   def eval_advice do
-    "That is normal in `eval`, which starts a VM of its own. To reach the running node, use `bin/my_app rpc`"
+    "That is normal in `eval`, which starts a VM of its own. " <>
+      ~S|To ask the running node, use `bin/my_app rpc "IO.inspect(NativeGossip.status())"`|
   end
 
   defp command, do: System.get_env("RELEASE_COMMAND")

@@ -10,8 +10,8 @@ defmodule NativeGossip.Options.Rules do
   # the 128 bits of 16 random bytes.
   @short_secret 16
 
-  # Secrets from the documentation of libcluster, and from ours.
-  @documented ~w(somepassword choose-one choose-another old new)
+  # Secrets from the documentation of libcluster, and from ours. An env file doesn't run the command.
+  @documented ["$(openssl rand -hex 32)" | ~w(somepassword choose-one choose-another old new)]
 
   @typedoc "An option that doesn't fit the others, what was expected, and what was given."
   @type conflict :: {option :: atom, expected :: String.t(), given :: String.t()}

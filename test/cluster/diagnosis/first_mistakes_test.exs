@@ -19,8 +19,9 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
   defp await_finding(beam, level, code) do
     logged = fn -> Enum.find(Lan.lines(beam, level), &String.starts_with?(&1, "[#{code}] ")) end
     line = Await.until("#{code} is logged", logged, & &1)
-    assert [%{level: ^level, code: ^code, fix: fix} | _] = Lan.status(beam).findings
-    assert line =~ fix
+    first? = &match?([%{level: ^level, code: ^code} | _], &1)
+    [finding | _] = Await.until("it comes first", fn -> Lan.status(beam).findings end, first?)
+    assert line =~ finding.fix
     line
   end
 
@@ -44,7 +45,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
     end
 
     new = join.()
-    assert await_finding(new, :warning, :no_echo) =~ ~r/TCP.*first.*UDP port 4000/
+    assert await_finding(new, :warning, :no_echo) =~ ~r/pin.*TCP.*first.*UDP port 4000/
 
     for [_, rule] <- Regex.scan(~r/^# nft (.*)$/m, File.read!("docs/operations.md")) do
       Namespace.run(walled.enter, ["nft", String.replace(rule, "45892", "4000")])
@@ -56,6 +57,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
 
     Beam.stop(new)
     Global.await_sync([join.() | healthy])
+    assert Enum.uniq(Lan.losses(one)) == [new.name]
   end
 
   test "the map names the UDP port of a node that hears no other", %{network: network} do
@@ -92,7 +94,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
 
     start = fn host, title ->
       text = "docs/upgrading.md" |> Manual.block(title) |> String.replace("10.0.0.", "10.77.0.")
-      {topologies, []} = Code.eval_string("[#{text}]")
+      {topologies, _binding} = Code.eval_string("[#{text}]", secret: "the secret of this test")
       tap(Lan.beam(host, name: "my_app"), &Beam.call(&1, Inside, :start_cluster, [topologies]))
     end
 

@@ -41,6 +41,10 @@ defmodule NativeGossip.Options.ReleaseTest do
 
     assert_raise ArgumentError, ~r/rpc/, fn -> Lan.doctor(beam, topology: :lan) end
 
+    Lan.child(beam, secret: nil, port: FreePort.udp())
+    assert Lan.warnings(beam) == []
+    Beam.call(beam, Inside, :stop_application, [])
+
     Lan.join(beam, loopback())
     assert %{level: :info, fix: fix} = not_alive(beam)
     assert fix =~ "rpc"

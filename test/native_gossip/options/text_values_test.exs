@@ -60,18 +60,24 @@ defmodule NativeGossip.Options.TextValuesTest do
     assert {options.secret, options.cluster} == {[~s("Secret")], ~s("Blue")}
   end
 
+  test "the command for a secret, which an env file doesn't run, gets a warning" do
+    assert ["[secret_documented]" <> _] = warnings(secret: "$(openssl rand -hex 32)")
+  end
+
   test "a value that is only valid with its quotes doesn't stop the start" do
     for config <- [
           [allow: ~s("app@")],
           [multicast_if: ~s("10.0.0.0.5")],
           [multicast_if: ~s("10.0.0.5"), multicast_addr: "ff02::4747"]
         ] do
-      assert %Options{} = Options.validate!(config, :lan)
+      [{option, text} | _] = config
+      assert Map.fetch!(Options.validate!(config, :lan), option) == [text]
     end
   end
 
   test "the keys with which other strategies name their peers lead to seeds" do
-    for key <- ~w(hosts nodes peers query service kubernetes_service_name kubernetes_selector)a do
+    for key <-
+          ~w(hosts nodes seed_nodes peers query dns_query service kubernetes_service_name kubernetes_selector)a do
       assert [warning] = warnings([{key, "x"}])
       assert warning =~ ~r/seeds.*not node names/
     end
