@@ -156,7 +156,8 @@ defmodule NativeGossip.Options do
     if :all in interfaces, do: :all, else: interfaces
   end
 
-  # Versions up to 0.3.1 start with a quoted address of the wrong family, so it stays the name of a missing interface.
+  # Up to 0.3.1, a quoted address of the wrong family didn't stop the start. So treat it as an interface's name, which is
+  # reported as missing.
   defp keep_quotes(interfaces, options, config) do
     wrong? = &(is_tuple(&1) and Address.family(&1) != Address.family(options.multicast_addr))
 

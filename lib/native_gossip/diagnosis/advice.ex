@@ -25,8 +25,8 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   @shared_options [:port, :multicast_addr, :broadcast_only]
 
-  # How the keys end with which other strategies and dns_cluster name their peers.
-  @peer_endings ~w(host hosts nodes peers query service service_name selector)
+  # With these, other strategies and dns_cluster say where their peers are.
+  @peer_options ~w(host hosts nodes seed_nodes peers query dns_query service service_name kubernetes_service_name kubernetes_selector)a
 
   @doc "The most specific advice that there is."
   @spec fix(code :: atom, facts :: map, os :: atom) :: String.t()
@@ -69,7 +69,7 @@ defmodule NativeGossip.Diagnosis.Advice do
   end
 
   defp by_facts(:unknown_option, %{option: :topologies}) do
-    "Move the options of the topology's config here, as in {NativeGossip, secret: secret}. #{Table.in_rounds()}"
+    "Replace it with the options inside the topology's config, as in {NativeGossip, secret: secret}. #{Table.in_rounds()}"
   end
 
   defp by_facts(:unknown_option, %{suggestion: option}) when option in @shared_options do
@@ -80,13 +80,9 @@ defmodule NativeGossip.Diagnosis.Advice do
     "Did you mean #{inspect(option)}?"
   end
 
-  defp by_facts(:unknown_option, %{option: option}) do
-    if String.ends_with?("#{option}", @peer_endings) do
-      "Replace it with seeds, which takes hosts and not node names, as in seeds: [\"10.0.0.6\"]. " <>
-        "A DNS name or a headless service stands for all its addresses"
-    else
-      Table.fix(:unknown_option)
-    end
+  defp by_facts(:unknown_option, %{option: option}) when option in @peer_options do
+    "Replace it with seeds, which takes hosts and not node names, as in seeds: [\"10.0.0.6\"]. " <>
+      "A DNS name or a headless service stands for all its addresses"
   end
 
   defp by_facts(:not_alive, _facts) do

@@ -20,7 +20,7 @@ defmodule NativeGossip.Diagnosis.Table do
 
   # A node that is heard but can't be dialled makes `global` cut others, so the order matters. `Advice` adds the port's number.
   @udp_port "the topology's UDP port"
-  @firewall "Behind a firewall, pin and open the TCP ports of the distribution and epmd first, then #{@udp_port} " <>
+  @firewall "Behind a firewall, pin the distribution's TCP ports. Open them and epmd's port first, then #{@udp_port} " <>
               "(see \"Prepare the network\" in the manual)"
 
   @pin_ports "To pin it, put -kernel inet_dist_listen_min 9100 inet_dist_listen_max 9110 in rel/vm.args.eex"
@@ -249,9 +249,8 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @seeds [
     {:seeds, :warning, "can't reach {failing} of {of} seeds, including {some}: {text}",
-     "Check that nodes run there. #{@firewall}. " <>
-       "Docker only publishes that with /udp. Only give a seed another port if its topology has that UDP port, and then open that one. " <>
-       "Also check the routes"},
+     "Check that nodes run there. If a seed has a port, it must not be a TCP port such as 4369, but the UDP port of the topology there. " <>
+       "#{@firewall}. For a seed with a port, open that UDP port. In Docker, publish it with /udp. Also check the routes"},
     {:seed_unresolved, :warning, "can't resolve the seed {name}: {reason}",
      "If it is a service, check that it lists running nodes. Otherwise check its spelling and the DNS"},
     {:seeds_cut, :warning,
@@ -260,7 +259,8 @@ defmodule NativeGossip.Diagnosis.Table do
   ]
 
   @options [
-    {:unknown_option, :warning, "the option {option} is unknown, and has no effect", "Remove it"},
+    {:unknown_option, :warning, "the option {option} is unknown, and has no effect",
+     "Remove it. If it holds a topology, first move the options out of its config"},
     {:repeated_option, :warning,
      "the option {option} is given more than once, and the first value counts",
      "Remove the others"},

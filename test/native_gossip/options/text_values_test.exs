@@ -82,15 +82,17 @@ defmodule NativeGossip.Options.TextValuesTest do
       assert warning =~ ~r/seeds.*not node names/
     end
 
+    refute hd(warnings(min_nodes: 2)) =~ "seeds"
+
     for seeds <- [[:"app@10.0.0.5"], "app@db,app@web"] do
       assert_raise ArgumentError, ~r/the part after the @/, fn -> warnings(seeds: seeds) end
     end
   end
 
   test "options on the wrong level are to be moved, and aren't shown" do
-    for key <- [:config, :topologies] do
+    for key <- [:config, :topologies, :lan] do
       assert [warning] = warnings([{key, @secret}])
-      assert warning =~ "Move"
+      assert warning =~ ~r/(move|with) the options/i
       refute warning =~ @secret[:secret]
     end
   end
