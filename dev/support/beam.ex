@@ -121,13 +121,28 @@ defmodule NativeGossip.Dev.Beam do
   def stop(beam) do
     :ok = :peer.stop(beam.peer)
     # That only waits for the end of its standard output, which is closed before its sockets are.
-    Await.until("the node has ended", fn -> OsProcess.alive?(beam.os_pid) end, &not/1)
-    :ok
+    await_end(beam)
   end
 
   @doc "Ends the node by SIGKILL, as the machine's out-of-memory killer would."
   @spec kill(t) :: :ok
   def kill(beam), do: OsProcess.kill(beam.os_pid)
+
+  @doc """
+  Kills the node, and waits until it has ended. Unlike with `stop/1`, no heartbeat can follow the end of its connections: a VM
+  that halts closes them while its Rust loop still runs.
+  """
+  @spec crash(t) :: :ok
+  def crash(beam) do
+    Process.unlink(beam.peer)
+    kill(beam)
+    await_end(beam)
+  end
+
+  defp await_end(beam) do
+    Await.until("the node has ended", fn -> OsProcess.alive?(beam.os_pid) end, &not/1)
+    :ok
+  end
 
   defp into(nil), do: []
   defp into(file), do: ["/bin/sh", "-c", ~S(exec "$@" 2>"$0"), file]

@@ -23,7 +23,7 @@ defmodule NativeGossip.Cluster.Application.SlowHandshakeTest do
     Global.await_sync([patient, default, slow])
 
     # Only the dials below may reach it, so its successor is hidden and has no child.
-    Beam.stop(slow)
+    Beam.crash(slow)
     slow = Lan.beam(List.last(hosts), name: "slow", args: ["-hidden" | recipe()])
     OsProcess.freeze(slow.os_pid)
 

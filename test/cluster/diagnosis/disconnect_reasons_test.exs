@@ -23,7 +23,10 @@ defmodule NativeGossip.Cluster.Diagnosis.DisconnectReasonsTest do
         Await.until("it is connected", lines, &(&1 != []))
 
         if reason == "it left", do: Beam.call(other, Inside, :stop_cluster, [])
-        if reason == "ticks timed out", do: Network.split(network, [host]), else: Beam.stop(other)
+
+        if reason == "ticks timed out",
+          do: Network.split(network, [host]),
+          else: Beam.crash(other)
 
         assert Await.until("it is gone", lines, &(length(&1) > 1)) ==
                  ["connected to #{name}", "disconnected from #{name}: #{reason}"]

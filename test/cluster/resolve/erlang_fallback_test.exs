@@ -23,8 +23,9 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
     test "a peer that is back without a topology is reached, although its old port is #{fate}",
          context do
       %{there: there, one: one, other: other} = context
-      Beam.stop(other)
-      Mesh.await_none([one])
+      Await.until("it is heard", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
+      Beam.crash(other)
+      Await.until("it is gone", fn -> Lan.status(one).peers.connected end, &(&1 == 0))
 
       if unquote(fate == :filtered), do: Filter.drop_tcp(there, 9100)
       beam(there, "other", 9101)
@@ -89,7 +90,7 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
     assert Beam.call(peer, :erlang, :trace_info, [tell, :call_count]) == {:call_count, 0}
   end
 
-  for {how, function} <- [{"left", :stop_node}, {"was killed", :halt}] do
+  for {how, function} <- [{"left", :stop_node}, {"was killed", :crash}] do
     test "a peer that #{how} is checked once, and again when it is heard", context do
       %{there: there, one: one, other: other} = context
 
@@ -99,7 +100,7 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
 
       Await.until("it is heard", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
 
-      if unquote(function == :halt), do: Beam.stop(other), else: Load.await_stop(other)
+      if unquote(function == :crash), do: Beam.crash(other), else: Load.await_stop(other)
       Await.until("it is gone", fn -> Lan.status(one).peers.connected end, &(&1 == 0))
 
       # Erlang gets the address of the name, as from its own epmd module, and asks epmd by itself.
