@@ -135,7 +135,8 @@ defmodule NativeGossip.Test.Release do
   @doc "Waits until a node has stopped."
   @spec await_stopped(OsProcess.id()) :: false
   def await_stopped(os_pid) do
-    Await.until("it has stopped", fn -> OsProcess.alive?(os_pid) end, &not/1, within: @deadline_ms)
+    alive? = fn -> OsProcess.alive?(os_pid) end
+    Await.until("it has stopped", alive?, &not/1, within: @deadline_ms)
   end
 
   @doc "The release's script. Beside it lies that of Windows."
