@@ -34,14 +34,14 @@ defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
     Beam.call(beam, NativeGossip.Topology.Distribution, :remote_address, [peer.name])
   end
 
-  # An attempt that is under way may be past its first address.
-  defp between_attempts(beam, peer, function) do
-    :ok = Beam.call(beam, :sys, :suspend, [:net_kernel])
-    owner = Beam.call(beam, NativeGossip.Otp, :owner, [peer.name])
-    dialling? = fn -> owner != nil and Beam.call(beam, Process, :alive?, [owner]) end
-    Await.until("no attempt is under way", dialling?, &not/1)
+  # An attempt that is under way may be past its first address. The strategy monitors the task of each one.
+  defp between_attempts(beam, function) do
+    [lan: strategy] = Beam.call(beam, NativeGossip, :topologies, [])
+    :ok = Beam.call(beam, :sys, :suspend, [strategy])
+    attempts = fn -> Beam.call(beam, Process, :info, [strategy, :monitors]) end
+    Await.until("no attempt is under way", attempts, &(&1 == {:monitors, []}))
     function.()
-    :ok = Beam.call(beam, :sys, :resume, [:net_kernel])
+    :ok = Beam.call(beam, :sys, :resume, [strategy])
   end
 
   defp accepted_connections(beam) do
@@ -85,7 +85,7 @@ defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
     other = start(context.there)
     Await.until("several have failed", fn -> Lan.status(one).counters.announced end, &(&1 >= 3))
 
-    between_attempts(one, other, fn -> Filter.clear(context.there) end)
+    between_attempts(one, fn -> Filter.clear(context.there) end)
     Mesh.await([one, other])
     assert dialled(one, other) == {10, 99, 0, 2}
     logged? = &(&1 =~ "connected to :app@room2 at 10.99.0.2")
