@@ -250,7 +250,7 @@ defmodule NativeGossip.Diagnosis.Table do
   @seeds [
     {:seeds, :warning, "can't reach {failing} of {of} seeds, including {some}: {text}",
      "Check that nodes run there. If a seed has a port, it must not be a TCP port such as 4369, but the UDP port of the topology there. " <>
-       "#{@firewall}. For a seed with a port, open that UDP port. In Docker, publish it with /udp. Also check the routes"},
+       "#{@firewall}. For a seed with a port, open that UDP port instead. Docker only publishes a UDP port with /udp. Also check the routes"},
     {:seed_unresolved, :warning, "can't resolve the seed {name}: {reason}",
      "If it is a service, check that it lists running nodes. Otherwise check its spelling and the DNS"},
     {:seeds_cut, :warning,
@@ -260,7 +260,7 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @options [
     {:unknown_option, :warning, "the option {option} is unknown, and has no effect",
-     "Remove it. If it holds a topology, first move the options out of its config"},
+     "Remove it. If it holds a topology, replace it with the options inside its config. #{@in_rounds}"},
     {:repeated_option, :warning,
      "the option {option} is given more than once, and the first value counts",
      "Remove the others"},

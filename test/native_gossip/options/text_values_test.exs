@@ -90,9 +90,14 @@ defmodule NativeGossip.Options.TextValuesTest do
   end
 
   test "options on the wrong level are to be moved, and aren't shown" do
-    for key <- [:config, :topologies, :lan] do
+    for {key, advice} <- [
+          config: "up one level",
+          topologies: "Replace it with the options",
+          lan: "If it holds a topology"
+        ] do
       assert [warning] = warnings([{key, @secret}])
-      assert warning =~ ~r/(move|with) the options/i
+      assert warning =~ advice
+      assert warning =~ "without a split"
       refute warning =~ @secret[:secret]
     end
   end
