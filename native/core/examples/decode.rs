@@ -14,7 +14,7 @@
 //! node in milliseconds and a space; without it the clock of this machine counts. White space and
 //! colons between the hex digits are passed over, as packet captures have them.
 //!
-//! Prints `node NAME`, `copy NAME` or `reject REASON` for each line: the verdict of the engine. Only of
+//! Prints `node NAME`, `copy NAME`, `stock copy` or `reject REASON` for each line: the verdict of the engine. Only of
 //! packets longer than 1500 bytes, which a node refuses unread, it says what else is wrong with them.
 
 #![allow(clippy::disallowed_macros, clippy::disallowed_methods, clippy::disallowed_types)]
@@ -80,6 +80,7 @@ fn decode_lines(config: Config) -> Result<(), String> {
         let written = match received {
             Received::Peer(heartbeat) => writeln!(out, "node {}", heartbeat.node),
             Received::Copy(heartbeat) => writeln!(out, "copy {}", heartbeat.node),
+            Received::StockCopy => writeln!(out, "stock copy"),
             Received::Refused(cause) => writeln!(out, "reject {}", cause.name()),
             // This engine is not alive, and has no name.
             Received::Own => writeln!(out, "echo"),

@@ -70,6 +70,7 @@ fn shown(received: &Received) -> String {
     match received {
         Received::Peer(heartbeat) => format!("node {}", heartbeat.node),
         Received::Copy(heartbeat) => format!("copy {}", heartbeat.node),
+        Received::StockCopy => "stock copy".into(),
         Received::Refused(cause) => format!("reject {}", cause.name()),
         Received::Own => "echo".into(),
     }
