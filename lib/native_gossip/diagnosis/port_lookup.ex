@@ -41,8 +41,8 @@ defmodule NativeGossip.Diagnosis.PortLookup do
 
   defp ask_epmd(%{name: name} = facts) do
     case request(<<@port_request, name::binary>>, facts) do
-      {:ok, <<@port_answer, 0, port::16, _::64, ^name::binary-size(byte_size(name)), _::binary>>}
-      when port > 0 ->
+      {:ok, <<@port_answer, 0, port::16, _::48, size::16, known::binary-size(size), _::binary>>}
+      when port > 0 and known == name ->
         {:ok, %{facts | port: port}}
 
       {:ok, <<@port_answer, error, _::binary>>} when error > 0 ->
