@@ -20,6 +20,10 @@ defmodule NativeGossip.Test.Connecting do
   def connect(state, node),
     do: Cluster.Strategy.connect_nodes(state.topology, state.connect, state.list_nodes, [node])
 
+  @doc "A topology's own `disconnect`."
+  @spec disconnect(node) :: boolean | :ignored
+  def disconnect(node), do: Node.disconnect(node)
+
   @doc "Waits until a probe names this cause."
   @spec await_cause(Beam.t(), Beam.t(), atom) :: atom
   def await_cause(beam, other, cause) do

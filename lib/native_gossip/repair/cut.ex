@@ -3,7 +3,7 @@ defmodule NativeGossip.Repair.Cut do
   # A *cut* ends a dead connection that Erlang still lists. It calls the topology's `disconnect`, which may refuse.
 
   alias NativeGossip.Otp
-  alias NativeGossip.Topology.{Distribution, Entry, LogFilter}
+  alias NativeGossip.Topology.{Connector, Distribution, Entry, LogFilter}
 
   @type reason :: :down_after | :new_address
 
@@ -58,6 +58,7 @@ defmodule NativeGossip.Repair.Cut do
   defp disconnect(%Entry{} = entry, node) do
     %{topology: topology, disconnect: disconnect, list_nodes: list_nodes} = entry.cluster
     LogFilter.enable()
+    Connector.load([disconnect, list_nodes])
     Cluster.Strategy.disconnect_nodes(topology, disconnect, list_nodes, [node])
   end
 end

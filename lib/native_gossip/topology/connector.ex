@@ -67,12 +67,17 @@ defmodule NativeGossip.Topology.Connector do
   @spec attempt(State.t(), node, connect) :: :ok | {:error, term}
   def attempt(%State{} = cluster, node, connect) do
     LogFilter.enable()
+    load([cluster.list_nodes])
     connect.(%{cluster | connect: {__MODULE__, :observed, [cluster.connect]}}, node)
   catch
     kind, reason ->
       emit(:crashed, %{node: node, reason: Exception.format_banner(kind, reason, __STACKTRACE__)})
       :erlang.raise(kind, reason, __STACKTRACE__)
   end
+
+  @doc "Loads the modules of callbacks. libcluster takes a function for undefined if its module isn't loaded yet."
+  @spec load([{module, atom, list}]) :: :ok
+  def load(callbacks), do: Enum.each(callbacks, &Code.ensure_loaded(elem(&1, 0)))
 
   @doc "Wraps the topology's `connect`, to emit an event just before libcluster calls it."
   @spec observed({module, atom, list}, node) :: term

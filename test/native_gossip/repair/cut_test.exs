@@ -1,8 +1,8 @@
 defmodule NativeGossip.Repair.CutTest do
   use ExUnit.Case, async: true
 
-  alias NativeGossip.Dev.{Beam, Epmd, FreePort, Lan}
-  alias NativeGossip.Test.Global
+  alias NativeGossip.Dev.{Beam, Epmd, FreePort, Inside, Lan}
+  alias NativeGossip.Test.{Connecting, Global}
 
   @moduletag :slow
 
@@ -28,6 +28,19 @@ defmodule NativeGossip.Repair.CutTest do
     Global.connect(a, b)
 
     assert cut(a, b, "true = Node.disconnect(peer) and Node.connect(peer)") == [b.name]
+    assert cut(a, b, "") == []
+  end
+
+  test "a cut calls a disconnect whose module isn't loaded" do
+    epmd = Epmd.start_link(address: "127.0.0.1")
+    [a, b] = for name <- ~w(a b), do: Global.start(epmd, name, ~w(-connect_all false))
+    config = [port: FreePort.udp(), multicast_if: "127.0.0.1"]
+    disconnect = {Connecting, :disconnect, []}
+    spec = [strategy: NativeGossip.Strategy, config: config, disconnect: disconnect]
+    :ok = Beam.call(a, Inside, :start_cluster, [[lan: spec]])
+    Global.connect(a, b)
+
+    refute Beam.call(a, :erlang, :module_loaded, [Connecting])
     assert cut(a, b, "") == []
   end
 end

@@ -83,5 +83,14 @@ defmodule Cluster.Strategy do
     :telemetry.execute([:libcluster, :connect_node, outcome], measurements, metadata)
   end
 
-  defp call({module, function, args}, more), do: apply(module, function, args ++ more)
+  # Like libcluster, this doesn't load the module.
+  defp call({module, function, args}, more) do
+    arity = length(args ++ more)
+
+    if not function_exported?(module, function, arity) do
+      raise "#{Exception.format_mfa(module, function, arity)} isn't loaded, or doesn't exist"
+    end
+
+    apply(module, function, args ++ more)
+  end
 end
