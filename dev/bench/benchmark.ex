@@ -27,9 +27,12 @@ defmodule NativeGossip.Bench.Benchmark do
   @doc "Measures. What it says meanwhile goes through `progress/1`."
   @callback run(arguments) :: NativeGossip.Bench.Table.t() | [NativeGossip.Bench.Table.t()]
 
-  @doc "Whether the stock strategy is available: with `LIBCLUSTER_PATH`, or libcluster from Hex."
+  @doc "Whether the real stock strategy is available: with `LIBCLUSTER_PATH`, or libcluster from Hex."
   @spec stock? :: boolean
-  def stock?, do: Code.ensure_loaded?(Cluster.Strategy.Gossip)
+  def stock? do
+    _ = Application.load(:libcluster)
+    Application.spec(:libcluster, :description) != ~c"stand-in"
+  end
 
   @doc "Prints what is being measured."
   @spec progress(String.t()) :: :ok

@@ -42,9 +42,6 @@ defmodule NativeGossip.Bench.Machine do
 
   # A stand-in is nobody's libcluster.
   defp libcluster do
-    if Benchmark.stock?() do
-      _ = Application.load(:libcluster)
-      to_string(Application.spec(:libcluster, :vsn))
-    end
+    if Benchmark.stock?(), do: to_string(Application.spec(:libcluster, :vsn))
   end
 end

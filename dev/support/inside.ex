@@ -71,6 +71,14 @@ defmodule NativeGossip.Dev.Inside do
   def answering(timeout \\ 300),
     do: for({:ok, node} <- :erpc.multicall(Node.list(), :erlang, :node, [], timeout), do: node)
 
+  @doc "Keeps traffic on all connections."
+  @spec keep_calling :: no_return
+  def keep_calling do
+    _ = answering()
+    Process.sleep(50)
+    keep_calling()
+  end
+
   @spec stop_cluster :: :ok
   def stop_cluster, do: Supervisor.stop(__MODULE__)
 

@@ -105,9 +105,9 @@ defmodule NativeGossip.Dev.Lan do
     Beam.call(beam, Inside, :start_cluster, [[lan: [strategy: strategy, config: config]]])
   end
 
-  @doc "The stock strategy, which is in the real libcluster and not in the stand-in."
-  @spec stock :: module
-  def stock, do: Module.concat([Cluster, Strategy, Gossip])
+  @doc "The stock strategy, or its stand-in."
+  @spec stock :: Cluster.Strategy.Gossip
+  def stock, do: Cluster.Strategy.Gossip
 
   @doc "Runs the doctor in the node."
   @spec doctor(Beam.t(), keyword) :: NativeGossip.Doctor.Report.t()

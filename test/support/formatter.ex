@@ -5,13 +5,11 @@ defmodule NativeGossip.Test.Formatter do
 
   If `TEST_SUMMARY` names a file, the summary is appended to it, so that `bin/test` can print it when all tests have ended.
 
-  With `FAIL_ON_SKIP=true`, a skipped test fails the run. The exception is one that needs the real libcluster, which is only
-  missing where Hex is.
+  With `FAIL_ON_SKIP=true`, a skipped test fails the run.
   """
   use GenServer
 
   alias ExUnit.CLIFormatter
-  alias NativeGossip.Test.Requirement
 
   @longest_silence_ms 20_000
 
@@ -84,8 +82,7 @@ defmodule NativeGossip.Test.Formatter do
       IO.puts("Failed: bin/test #{place} --seed #{state.seed}")
     end
 
-    missed? = Enum.any?(state.skipped, &(&1 != Requirement.real_libcluster()))
-    if missed? and System.get_env("FAIL_ON_SKIP") == "true", do: fail()
+    if state.skipped != [] and System.get_env("FAIL_ON_SKIP") == "true", do: fail()
     state
   end
 

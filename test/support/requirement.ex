@@ -81,12 +81,4 @@ defmodule NativeGossip.Test.Requirement do
     :ok = :socket.close(socket)
     if set == {:error, :enoprotoopt}, do: "the sockets of an emulator hear all groups of the host"
   end
-
-  @doc "The real libcluster, for its stock strategy; the stand-in has none."
-  @spec real_libcluster :: String.t() | nil
-  def real_libcluster do
-    unless Code.ensure_loaded?(Cluster.Strategy.Gossip) do
-      "the stock strategy is in the real libcluster only: set LIBCLUSTER_PATH to a folder with it"
-    end
-  end
 end

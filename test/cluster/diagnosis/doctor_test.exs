@@ -6,7 +6,6 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
   alias NativeGossip.Doctor.Report
   alias NativeGossip.Dev.Lan
   alias NativeGossip.Dev.Network.{Filter, Interface}
-  alias NativeGossip.Test.Requirement
 
   @udp 45_892
   @secret "the secret of this test"
@@ -40,11 +39,7 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
         "two interfaces": [hosts: [lans: [0, 1]], config: [multicast_if: :all, secret: @secret]],
         IPv6: [hosts: [family: :inet6], config: [multicast_addr: "ff02::4747"]],
         broadcast: [config: [multicast_addr: "10.77.0.255", broadcast_only: true]],
-        "stock nodes": [
-          strategy: Lan.stock(),
-          config: [secret: @secret],
-          skip: Requirement.netns() || Requirement.real_libcluster()
-        ]
+        "stock nodes": [strategy: Lan.stock(), config: [secret: @secret]]
       ] do
     @tag tags
     test "a healthy cluster with #{what} has no findings, and isn't disturbed", context do

@@ -1,14 +1,15 @@
 defmodule NativeGossip.Cluster.Migration.StockNodesTest do
-  @moduledoc """
-  The real stock strategy reads our packets, and we read its.
-  """
-  use NativeGossip.Test.LanCase,
-    skip: NativeGossip.Test.Requirement.real_libcluster()
+  @moduledoc "The stock strategy reads our packets, and we read its."
+  use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Lan, Mesh}
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
+  alias NativeGossip.Dev.Network.Filter
+
+  @secret [secret: "the secret of this test"]
 
   for {form, {their_config, our_config}} <- [
         plain: {[], []},
+        labelled: {[], [cluster: "app"]},
         signed: {[], [secret: "a secret", seal: false]},
         sealed: {[secret: "a secret"], [secret: "a secret"]}
       ] do
@@ -31,5 +32,95 @@ defmodule NativeGossip.Cluster.Migration.StockNodesTest do
         )
       end
     end
+  end
+
+  for {form, config} <- [plain: [], sealed: @secret] do
+    test "a stock node that is only our seed connects, also after it has crashed, #{form}",
+         %{network: network} do
+      [theirs, ours] = Enum.map(1..2, &Lan.host(network, &1))
+      Enum.each([theirs, ours], &Filter.drop_multicast/1)
+      beam = Lan.beam(ours)
+      Lan.join(beam, [seeds: theirs.address] ++ unquote(config))
+
+      for _start <- 1..2 do
+        stock = start(theirs, unquote(config), Lan.stock())
+        Mesh.await([beam, stock])
+        Beam.crash(stock)
+        Mesh.await_none([beam])
+      end
+    end
+  end
+
+  # Only the copies that it asks for can help, since scheduled heartbeats are rare and `unsigned` lasts for two minutes.
+  for ending <- [:goodbye, :crash] do
+    test "a node that is rolled back after a #{ending} is back at once", %{network: network} do
+      hosts = Enum.map(1..3, &Lan.host(network, &1))
+      config = [heartbeat_interval: 3_600_000] ++ @secret
+      [last | staying] = Enum.map(hosts, &start(&1, config, NativeGossip.Strategy))
+      Mesh.await([last | staying])
+
+      finish(last, unquote(ending))
+      Mesh.await(staying)
+      Mesh.await([start(hd(hosts), @secret, Lan.stock()) | staying])
+      assert Enum.sum(for beam <- staying, do: Lan.counters(beam).unsigned) > 0
+    end
+  end
+
+  test "a cluster with traffic goes to our strategy and back, and no node that stays is cut",
+       %{network: network} do
+    hosts = Enum.map(1..3, &Lan.host(network, &1))
+    beams = Enum.map(hosts, &start(&1, @secret, Lan.stock()))
+    await_names(beams)
+
+    for {strategy, ending} <- [{NativeGossip.Strategy, :crash}, {Lan.stock(), :goodbye}],
+        host <- hosts,
+        reduce: beams do
+      [oldest | staying] ->
+        before = Enum.map(staying, &Lan.losses/1)
+        finish(oldest, ending)
+        Mesh.await(staying)
+        beams = staying ++ [start(host, @secret, strategy)]
+        await_names(beams)
+        assert Enum.map(staying, &Lan.losses/1) == Enum.map(before, &(&1 ++ [oldest.name]))
+        beams
+    end
+  end
+
+  test "copies are no finding, for a node and for a doctor", %{network: network} do
+    [one, other] = Enum.map(1..2, &Lan.host(network, &1))
+    beams = [start(one, @secret, NativeGossip.Strategy), start(other, @secret, Lan.stock())]
+    Mesh.await(beams)
+    doctor = Lan.beam(other, name: nil)
+
+    report =
+      Await.until(
+        "the doctor has heard both nodes, and a copy",
+        fn -> Lan.doctor(doctor, config: @secret) end,
+        &(length(&1.facts.nodes) == 2 and &1.facts.status.counters.copied > 0)
+      )
+
+    assert report.findings == []
+    assert Lan.counters(hd(beams)).copied > 0
+    assert Lan.lines(hd(beams), :warning) == []
+  end
+
+  defp start(host, config, strategy) do
+    beam = Lan.beam(host)
+    :ok = Lan.count_losses(beam)
+    Beam.call(beam, :erlang, :spawn, [Inside, :keep_calling, []])
+    :ok = Lan.join(beam, config, strategy)
+    beam
+  end
+
+  defp finish(beam, :crash), do: Beam.crash(beam)
+
+  defp finish(beam, :goodbye) do
+    :ok = Beam.call(beam, Inside, :stop_cluster, [])
+    Beam.stop(beam)
+  end
+
+  defp await_names(beams) do
+    Mesh.await(beams)
+    assert Enum.uniq(Beam.call_all(beams, :global, :sync, [])) == [:ok]
   end
 end
