@@ -44,8 +44,9 @@ defmodule NativeGossip.Bench.Recovery do
   @impl true
   @spec run(Benchmark.arguments()) :: Table.t()
   def run(%{rounds: rounds}) do
-    sides =
-      [ours: NativeGossip.Strategy] ++ if(Benchmark.stock?(), do: [stock: Lan.stock()], else: [])
+    of_libcluster = [stock: Lan.stock(), authenticated: Cluster.Strategy.AuthenticatedGossip]
+    available? = fn {_side, strategy} -> Benchmark.stock?() and Code.ensure_loaded?(strategy) end
+    sides = [ours: NativeGossip.Strategy] ++ Enum.filter(of_libcluster, available?)
 
     rows =
       side_by_side(@events, fn {event, title} ->
@@ -57,7 +58,12 @@ defmodule NativeGossip.Bench.Recovery do
     %Table{
       name: "recovery",
       title: "Milliseconds until the cluster is whole again, median (all rounds)",
-      columns: [event: "event", ours: "this strategy", stock: "stock strategy"],
+      columns: [
+        event: "event",
+        ours: "this strategy",
+        stock: "stock strategy",
+        authenticated: "AuthenticatedGossip"
+      ],
       rows: rows
     }
   end
