@@ -43,6 +43,13 @@ defmodule NativeGossip.Test.ReferencePeer do
     with {:ok, plaintext} <- unseal(packet, secret), do: parse(plaintext)
   end
 
+  @doc "Whether it is the copy of a heartbeat for stock nodes, which has the atom tags 118 and 119."
+  @spec stock_copy?(binary, secret) :: boolean
+  def stock_copy?(packet, secret) do
+    copy? = &match?({:ok, <<@prelude, 131, ?t, 1::32, 118, 4::16, "node", 119, _::binary>>}, &1)
+    copy?.({:ok, packet}) or copy?.(unseal(packet, secret))
+  end
+
   @spec unseal(binary, secret) :: {:ok, binary} | {:error, :undecryptable}
   def unseal(packet, nil), do: {:ok, packet}
 

@@ -1,6 +1,6 @@
 defmodule NativeGossip.Test.Sniffer do
   @moduledoc """
-  Reads every packet of the group inside a node, as the stock strategy and as another implementation of the
+  Reads every packet of the group inside a node, as the stock strategy of libcluster 3.5.0 and as another implementation of the
   signatures would, and counts what it saw. Started by a call into the node, it outlives its caller.
   """
   use GenServer

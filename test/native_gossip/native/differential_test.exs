@@ -155,6 +155,7 @@ defmodule NativeGossip.Native.DifferentialTest do
   end
 
   defp verdict("node " <> name), do: {:node, name}
+  defp verdict("stock copy"), do: :stock_copy
   defp verdict("reject " <> cause), do: {:reject, cause}
 
   defp batches(0), do: []

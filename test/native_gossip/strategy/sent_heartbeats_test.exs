@@ -85,21 +85,35 @@ defmodule NativeGossip.Strategy.SentHeartbeatsTest do
 
   # The heartbeat of ours that comes next, all copies of which are the same packet.
   defp received(options, form, signed?) do
-    assert_receive {:packet, packet}
+    packet = next_heartbeat()
     secrets = if signed?, do: [secret()], else: []
     signed_by = if signed?, do: 0
     read = SignedHeartbeat.read(packet, secrets, options[:cluster])
     assert {:ok, heartbeat, ^signed_by, ^form} = read
-    # What the stock strategy makes of it.
+    # What the stock strategy of libcluster 3.5.0 makes of it.
     secret = if form == :sealed, do: secret()
     assert ReferencePeer.decode(packet, secret) == {:ok, :"ours@127.0.0.1"}
     heartbeat
   end
 
+  defp next_heartbeat do
+    assert_receive {:packet, packet}
+    if ReferencePeer.stock_copy?(packet, secret()), do: next_heartbeat(), else: packet
+  end
+
+  test "a node that is alone also sends its name alone, which Erlang can read", %{port: port} do
+    {:ok, _} = ReferencePeer.start_link(port: port, raw: true)
+    start(port)
+    next = fn -> assert_receive({:packet, packet}) && packet end
+    copy = Await.until("a copy comes", next, &ReferencePeer.stock_copy?(&1, secret()))
+    assert {:ok, "heartbeat::" <> term} = ReferencePeer.unseal(copy, secret())
+    assert :erlang.binary_to_term(term, [:used]) == {%{node: node()}, byte_size(term)}
+  end
+
   @tag :slow
   test "a drained node sends four goodbyes, and then nothing", %{port: port} do
     {:ok, _} = ReferencePeer.start_link(port: port, raw: true)
-    strategy = start(port)
+    strategy = start(port, authentication: :required)
     assert NativeGossip.drain(strategy) == :ok
     assert [_, _, _, _] = leaving = last_words([])
     assert Enum.all?(leaving, &(&1.flags == SignedHeartbeat.leaving()))

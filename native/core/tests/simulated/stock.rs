@@ -82,6 +82,16 @@ fn a_node_that_is_alone_sends_copies_once_nodes_of_ours_would_have_answered() {
 }
 
 #[test]
+fn a_node_is_not_alone_while_a_silent_peer_is_connected() {
+    let mut me = Machine::new("me@here", signing(), HERE);
+    me.hear("10.0.0.2", GROUP, &Machine::new("peer@there", signing(), THERE).next_heartbeat());
+    me.node.report(at(me.now), &name("peer@there"), Report::Watched);
+    assert_eq!(copies(&me.pass(secs(60))), []);
+    me.node.report(at(me.now), &name("peer@there"), Report::Down);
+    assert_ne!(copies(&me.pass(secs(1))), []);
+}
+
+#[test]
 fn seeds_that_resolve_late_also_have_time_to_answer() {
     let mut me = Machine::new("me@here", signing(), HERE);
     me.pass(secs(10));
@@ -170,8 +180,7 @@ fn a_copy_is_no_peer_no_twin_and_no_refusal() {
             me.pass(millis(1));
             me.node.take_events();
             assert_eq!(me.hear("10.0.0.2", GROUP, &copy), Some(Received::StockCopy));
-            let counters = me.node.counters();
-            assert_eq!((counters.received, counters.copied), (1, 1));
+            assert_eq!(me.node.counters().received, 0);
             assert!(me.node.peers(at(me.now)).is_empty() && !me.node.has_events());
         }
     }
@@ -180,14 +189,16 @@ fn a_copy_is_no_peer_no_twin_and_no_refusal() {
 #[test]
 fn copies_that_return_do_not_hide_that_a_node_is_deaf() {
     let mut me = Machine::new("me@here", signing(), HERE);
+    let mut returned = 0;
     for _ in 0..600 {
         for copy in me.pass(millis(100)).into_iter().filter(is_copy) {
             me.hear("10.0.0.1", GROUP, &copy.bytes);
+            returned += 1;
         }
         me.node.check_liveness(at(me.now), &mut me.wire);
     }
     let is_deaf = |event: &Event| matches!(event, Event::FaultRaised(f) if f.name() == "no_echo");
-    assert!(me.node.counters().copied > 0 && me.node.take_events().iter().any(is_deaf));
+    assert!(returned > 0 && me.node.take_events().iter().any(is_deaf));
 }
 
 #[test]
@@ -199,13 +210,12 @@ fn a_cluster_of_ours_sends_no_copies_even_if_a_node_restarts() {
             cluster.start(1, &config);
             cluster.set_seeds(1, &[0]);
             cluster.pass(secs(10));
-            let surplus =
-                |cluster: &Cluster| cluster.unicasts - cluster.beams[1].node.counters().sent;
-            let before = surplus(&cluster);
+            // Plain nodes can't tell that it has restarted, so they don't answer it early.
+            if config.secrets.is_empty() {
+                cluster.stock_copies = 0;
+            }
             cluster.pass(secs(60));
-            assert_eq!(surplus(&cluster), before, "the seed gets one packet for each heartbeat");
-            // Node 2 isn't the seed, so it gets each heartbeat once.
-            assert_eq!(cluster.beams[2].node.counters().copied, 0);
+            assert!(cluster.is_full_mesh() && cluster.stock_copies == 0, "seed {seed}");
         }
     }
 }
