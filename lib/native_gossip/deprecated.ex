@@ -95,7 +95,9 @@ defmodule NativeGossip.Doctor.Kind do
     unsigned: {"all nodes sign", [:unsigned]},
     other_cluster: {"all nodes have the same cluster label", [:cluster]},
     filtered: {"all names match the option allow", [:filtered]},
-    foreign: {"only valid heartbeats arrive", [:malformed, :name, :replayed, :over_limit]},
+    foreign:
+      {"only valid heartbeats arrive",
+       [:malformed, :authenticated_gossip, :name, :replayed, :over_limit]},
     name_forms: {"all names are long, or all are short", [:name_forms]},
     lossy: {"packets arrive", [:lossy]},
     unconnectable: {"nodes can connect", [:not_connected | Table.codes(:connection)]},

@@ -2,7 +2,7 @@ defmodule NativeGossip.FindingTest do
   @moduledoc "From events and states to sentences."
   use ExUnit.Case, async: true
 
-  alias NativeGossip.{Doctor, Events, Finding, Native, Probe, Status}
+  alias NativeGossip.{Doctor, Events, Finding, Native, Options, Probe, Status}
   alias NativeGossip.ClusterMap.Reports
   alias NativeGossip.Diagnosis.{Advice, Rules, Table}
   alias NativeGossip.Topology.Throttle
@@ -104,6 +104,14 @@ defmodule NativeGossip.FindingTest do
       assert fix.(code, :erl_epmd) =~ "-epmd_module"
       refute fix.(code, nil) =~ "-epmd_module"
       refute fix.(code, NativeGossip.Epmd) =~ ~r/-epmd_module|resolve: true/
+    end
+  end
+
+  test "the options of today's libcluster are explained" do
+    for {option, advice} <- [max_new_node_names: "max_peers", max_clock_skew: "unnecessary"] do
+      config = [{option, 100}]
+      [{name, fields}] = Options.Rules.warnings(Options.validate!(config, :lan), config)
+      assert Events.sentence(name, fields) =~ advice
     end
   end
 

@@ -64,6 +64,14 @@ defmodule NativeGossip.Diagnosis.Advice do
     "To turn discovery off, use `config :native_gossip, enabled: false`"
   end
 
+  defp by_facts(:unknown_option, %{option: :max_new_node_names}) do
+    "Remove it. Here, the option max_peers limits new node names"
+  end
+
+  defp by_facts(:unknown_option, %{option: :max_clock_skew}) do
+    "Remove it. It is unnecessary, because nodes meet even if their clocks differ"
+  end
+
   defp by_facts(:unknown_option, %{option: :config}) do
     "Move the options in it up one level. #{Table.in_rounds()}"
   end
@@ -251,7 +259,7 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   # WSAEACCES and WSAEADDRINUSE
   defp by_os(:socket, :nt, errno) when errno in [10_013, 10_048] do
-    "Check whether another program holds the port: on Windows, Cluster.Strategy.Gossip doesn't share it. " <>
+    "Check whether another program holds the port: on Windows, Cluster.Strategy.Gossip before libcluster 3.6 doesn't share it. " <>
       "Then look for it in `netsh interface ipv4 show excludedportrange protocol=udp`"
   end
 

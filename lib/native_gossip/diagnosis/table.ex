@@ -69,6 +69,10 @@ defmodule NativeGossip.Diagnosis.Table do
      "Give both nodes the same secret. #{@left_out}. If they already agree, the packets were forged or altered"},
     {:malformed, :warning, "packets from {source} aren't heartbeats that this node can read",
      "Check whether the sender has a secret that this node lacks, or whether another program uses the port"},
+    {:authenticated_gossip, :warning,
+     "packets from {source} are those of libcluster's AuthenticatedGossip, which this node can't read",
+     "If the sender belongs to this cluster, run both strategies until all nodes have this one. " <>
+       "The steps are under \"From AuthenticatedGossip\" in the manual"},
     {:unsigned, :warning,
      "heartbeats from {source} aren't signed, but this node expects a signature",
      "Give the sender NativeGossip.Strategy and the secret. Stock nodes need authentication: :compatible " <>

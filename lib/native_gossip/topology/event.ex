@@ -128,9 +128,13 @@ defmodule NativeGossip.Topology.Event do
 
   def refusal(fields, _options), do: {:packets_refused, fields}
 
-  @doc "How the heartbeats of a cluster with another secret are refused. They only matter to a node that has no peers."
-  @spec foreign_causes() :: [:undecryptable | :unsealed | :signature | :malformed, ...]
-  def foreign_causes, do: [:undecryptable, :unsealed, :signature, :malformed]
+  @doc "How the packets of a cluster with another secret or strategy are refused. They only matter to a node that has no peers."
+  @spec foreign_causes() :: [
+          :undecryptable | :unsealed | :signature | :malformed | :authenticated_gossip,
+          ...
+        ]
+  def foreign_causes,
+    do: [:undecryptable, :unsealed, :signature, :malformed, :authenticated_gossip]
 
   @spec measurement?(field :: atom) :: boolean
   def measurement?(field), do: field in @measurements

@@ -3,7 +3,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
-  alias NativeGossip.Test.{Manual, Singleton}
+  alias NativeGossip.Test.{AuthenticatedGossip, Manual, Singleton}
 
   @secret "the secret of this test"
   @child {NativeGossip, cluster: "app", secret: @secret}
@@ -72,6 +72,35 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     |> restart_all(hosts, [@child])
   end
 
+  test "the manual's rounds from AuthenticatedGossip keep the cluster whole", %{hosts: hosts} do
+    [{Cluster.Supervisor, [both]}] = round_1 = topologies("round 1, beside AuthenticatedGossip")
+    [oldest | others] = start_all(hosts, [{Cluster.Supervisor, [Keyword.take(both, [:old])]}])
+
+    Beam.crash(oldest)
+    [first | _] = add(others, hd(hosts), by_address(hd(hosts)), round_1)
+    assert [%{level: :warning}] = await_findings(first, [:authenticated_gossip])
+
+    beams = restart_all(others ++ [first], tl(hosts), round_1)
+
+    for beam <- beams,
+        do: assert([%{level: :info}] = await_findings(beam, [:authenticated_gossip]))
+
+    restart_all(beams, hosts, topologies("round 2, without AuthenticatedGossip"))
+  end
+
+  test "a node that only swaps AuthenticatedGossip is led to those rounds", %{hosts: hosts} do
+    [old | swapped] = Enum.map(hosts, &Lan.beam/1)
+    Lan.join(old, [], AuthenticatedGossip.strategy())
+
+    for {beam, config} <- Enum.zip(swapped, [[], [secret: @secret]]) do
+      Lan.join(beam, config)
+      [finding] = await_findings(beam, [:authenticated_gossip])
+      assert finding.fix =~ "From AuthenticatedGossip"
+      refute "#{finding}" =~ "secret"
+      Beam.stop(beam)
+    end
+  end
+
   test "a rollout from names by address to default names keeps the cluster whole", %{
     hosts: [one, two, three] = hosts
   } do
@@ -93,6 +122,31 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     block = Manual.block("docs/upgrading.md", title)
     code = String.replace(block, ~S|System.get_env("GOSSIP_SECRET")|, inspect(@secret))
     elem(Code.eval_string("[#{code}]"), 0)
+  end
+
+  defp topologies(title) do
+    {topologies, _} =
+      Code.eval_string("[#{Manual.block("docs/upgrading.md", title)}]", secret: @secret)
+
+    available = fn
+      Cluster.Strategy.AuthenticatedGossip -> AuthenticatedGossip.strategy()
+      other -> other
+    end
+
+    [
+      {Cluster.Supervisor,
+       [for({name, spec} <- topologies, do: {name, update_in(spec[:strategy], available)})]}
+    ]
+  end
+
+  defp await_findings(beam, codes) do
+    findings = fn -> Lan.status(beam).findings end
+
+    Await.until(
+      "it finds #{inspect(codes)}",
+      findings,
+      &(Enum.map(&1, fn f -> f.code end) == codes)
+    )
   end
 
   defp start_all(hosts, children) do
