@@ -145,6 +145,14 @@ defmodule NativeGossip.StatusTest do
       assert Enum.any?(lines(status), &(&1 =~ "0 with secret 1, 1 with secret 2, 0 unsigned"))
     end
 
+    test "of an older node is printed without the fields that it lacks", %{port: port} do
+      start(port, cluster: "blue")
+      status = NativeGossip.status(:lan)
+      older = Map.drop(status, [:cluster])
+      assert Enum.reject(lines(status), &(&1 =~ ~r/^  cluster /)) == lines(older)
+      assert json?(Status.to_map(older))
+    end
+
     test "converts to a map for JSON", %{port: port} = context do
       strategy = start(port, multicast_if: [Loopback.name(), "none9"])
       judged(context, strategy, ["noise"])

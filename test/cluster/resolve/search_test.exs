@@ -1,5 +1,5 @@
 defmodule NativeGossip.Cluster.Resolve.SearchTest do
-  @moduledoc "The search for a node that `global` has introduced, while the name server doesn't answer."
+  @moduledoc "The search for a node that `global` has introduced."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Namespace}
@@ -7,7 +7,7 @@ defmodule NativeGossip.Cluster.Resolve.SearchTest do
   alias NativeGossip.Test.Global
 
   # A dial that waits for the name server outlasts this test's patience.
-  defp boot(host) do
+  defp boot(host, lookup) do
     Filter.drop_udp(host, :input, 53)
     beam = Lan.room(host, args: ~w(-kernel net_setuptime 120 inet_dist_listen_min 9100))
 
@@ -16,7 +16,7 @@ defmodule NativeGossip.Cluster.Resolve.SearchTest do
       :inet_db.set_resolv_conf(~c"")
       :inet_db.res_option(:nameservers, [{{127, 0, 0, 1}, 53}])
       :inet_db.set_timeout(600_000)
-      :inet_db.set_lookup([:dns])
+      :inet_db.set_lookup([#{inspect(lookup)}])
       """
     ])
 
@@ -31,12 +31,13 @@ defmodule NativeGossip.Cluster.Resolve.SearchTest do
     Await.until("it hears #{count}", peers, &(length(&1) == count))
   end
 
-  test "it goes on if the node is heard before its port opens", %{network: network} do
+  # Two nodes that don't hear each other are introduced, and their ports are closed.
+  defp introduce(network, lookup) do
     [_, here, there] = hosts = Enum.map(1..3, &Lan.host(network, &1))
     Filter.drop_udp_of(here, there, 45_892)
     Filter.drop_udp_of(there, here, 45_892)
     for host <- [here, there], do: Filter.guard_port(host, 9100, "reject with tcp reset")
-    [introducer | pair] = beams = Enum.map(hosts, &start(boot(&1)))
+    [introducer | pair] = beams = Enum.map(hosts, &start(boot(&1, lookup)))
     Lan.count_losses(introducer)
 
     for beam <- pair do
@@ -44,10 +45,26 @@ defmodule NativeGossip.Cluster.Resolve.SearchTest do
       Global.connect(beam, introducer)
     end
 
-    for [beam, other] <- [pair, Enum.reverse(pair)] do
-      dial = fn -> Beam.call(beam, NativeGossip.Otp, :owner, [other.name]) end
-      Await.until("global dials", dial, & &1)
-    end
+    dials =
+      for [beam, other] <- [pair, Enum.reverse(pair)] do
+        dial = fn -> Beam.call(beam, NativeGossip.Otp, :owner, [other.name]) end
+        Await.until("global dials", dial, & &1)
+      end
+
+    {[here, there], beams, dials}
+  end
+
+  test "it ends once the route is sure, even if the port is closed", %{network: network} do
+    {[here, _there], [_introducer, beam, other], [dial, _]} = introduce(network, :file)
+    Namespace.run(here.enter, ["nft", "insert rule inet drops input udp dport 45892 accept"])
+    owner = fn -> Beam.call(beam, NativeGossip.Otp, :owner, [other.name]) end
+    assert Await.until("the dial has failed", owner, &(&1 != dial)) != dial
+  end
+
+  test "without a name server, it goes on if the node is heard before its port opens", %{
+    network: network
+  } do
+    {[here, there], [introducer | pair] = beams, _dials} = introduce(network, :dns)
 
     for host <- [here, there] do
       Namespace.run(host.enter, ["nft", "insert rule inet drops input udp dport 45892 accept"])
