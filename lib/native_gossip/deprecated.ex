@@ -4,8 +4,8 @@ defmodule NativeGossip.Deprecated do
   @moduledoc false
 
   alias NativeGossip.Native
-  alias NativeGossip.Diagnosis.{Table, Thresholds}
-  alias NativeGossip.Topology.Directory
+  alias NativeGossip.Diagnosis.{Advice, Table, Thresholds}
+  alias NativeGossip.Topology.{Directory, Setup}
 
   @spec counters(strategy :: pid) :: %{atom => non_neg_integer}
   def counters(strategy) do
@@ -22,6 +22,10 @@ defmodule NativeGossip.Deprecated do
 
   @spec recent?(link :: map | nil, hearer :: map) :: boolean
   def recent?(link, hearer), do: Thresholds.recent?(link[:heard_ms], hearer[:interval_ms])
+
+  @doc "The advice for a code, without the facts of a finding."
+  @spec remedy(code :: atom) :: String.t()
+  def remedy(code), do: Advice.fix(code, %{host: "the host"}, %Setup{})
 
   @spec timeouts() :: {6_000, Range.t()}
   def timeouts, do: {6_000, 500..600_000}
@@ -57,7 +61,7 @@ defmodule NativeGossip.Probe.Cause do
   @deprecated "Use the fix of NativeGossip.Probe.finding/1"
   @spec remedy(atom) :: String.t()
   def remedy(cause) when cause in [:busy, :half_open], do: remedy(:timed_out)
-  def remedy(cause), do: Table.fix(cause)
+  def remedy(cause), do: NativeGossip.Deprecated.remedy(cause)
 
   @deprecated "Use NativeGossip.Probe.finding/1"
   @spec sentence(Probe.Result.t()) :: String.t()
@@ -127,7 +131,7 @@ defmodule NativeGossip.Doctor.Kind do
   @spec remedy(atom) :: String.t()
   def remedy(kind) do
     {_expected, [code | _]} = @kinds[kind]
-    Table.fix(code)
+    NativeGossip.Deprecated.remedy(code)
   end
 
   @deprecated "See the codes of NativeGossip.Finding"

@@ -1,5 +1,6 @@
 defmodule NativeGossip.Finding do
   alias NativeGossip.Diagnosis.{Advice, Table, Template}
+  alias NativeGossip.Topology.Setup
 
   @moduledoc """
   A problem that was observed, and what to do about it.
@@ -16,8 +17,11 @@ defmodule NativeGossip.Finding do
   | `level` | `:warning`, or `:info` if it may be intended |
   | `nodes` | the names of the nodes it is about, as strings |
   | `seen` | what was observed. It names a cause only if there is proof |
-  | `fix` | what to do, or what to check first |
+  | `fix` | what most likely cures it on this node |
   | `facts` | the values behind `seen`, for debugging |
+
+  The tables show the advice for a node without options. A real node leaves out what its setup rules out, and
+  [Findings](findings.md) has the rarer causes.
 
   ## This host
 
@@ -52,8 +56,8 @@ defmodule NativeGossip.Finding do
   @order ((Table.codes(:all) -- [:alone]) ++ [:alone]) |> Enum.with_index() |> Map.new()
 
   @doc false
-  @spec new(code :: atom, facts :: Enumerable.t(), os_type :: {atom, atom}) :: t
-  def new(code, facts \\ [], {_family, os} \\ :os.type()) do
+  @spec new(code :: atom, facts :: Enumerable.t(), Setup.t()) :: t
+  def new(code, facts, setup) do
     facts = Map.new(facts)
     nodes = List.wrap(facts[:node]) ++ Map.get(facts, :others, [])
 
@@ -61,19 +65,10 @@ defmodule NativeGossip.Finding do
       code: code,
       level: Table.level(code),
       nodes: Enum.map(nodes, &to_string/1),
-      seen: Template.fill(Table.seen(code), facts),
-      fix: Advice.fix(code, facts, os),
+      seen: Template.fill(Table.seen(code), Map.merge(Map.from_struct(setup), facts)),
+      fix: Advice.fix(code, facts, setup),
       facts: facts
     }
-  end
-
-  # Few rules know the topology's port, so each view adds it to all its findings.
-  @doc false
-  @spec put_udp_port(t, :inet.port_number() | nil) :: t
-  def put_udp_port(finding, port) do
-    {_family, os} = :os.type()
-    facts = Map.put(finding.facts, :udp_port, port)
-    %{finding | facts: facts, fix: Advice.fix(finding.code, facts, os)}
   end
 
   @doc "Returns a finding of a status, a doctor's report or a `NativeGossip.ClusterMap` as the log prints it."
@@ -82,6 +77,10 @@ defmodule NativeGossip.Finding do
   def sentence(%{code: code, seen: seen, fix: fix}) do
     Enum.join(["[#{code}] #{seen}", fix], ". ")
   end
+
+  @doc false
+  @spec manual() :: String.t()
+  def manual, do: ~S|the manual's page "Findings" for rarer causes|
 
   @doc false
   @spec sort([finding]) :: [finding] when finding: map

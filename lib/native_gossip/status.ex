@@ -151,7 +151,9 @@ defmodule NativeGossip.Status do
       signing: signing(status.readiness),
       accepts: [accepts(status.authentication)],
       repairs: repairs(status.repairs_off) ++ Enum.map(status.repair_limits, &Limits.sentence/1),
-      finding: Enum.map(status.findings, &"#{&1.level}: #{&1}")
+      finding: Enum.map(status.findings, &"#{&1.level}: #{&1}"),
+      see:
+        if(Enum.any?(status.findings, &(&1.level == :warning)), do: [Finding.manual()], else: [])
     ]
 
     rows = for {label, texts} <- sections, text <- texts, do: [Atom.to_string(label), text]

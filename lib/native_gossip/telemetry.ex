@@ -2,7 +2,7 @@ defmodule NativeGossip.Telemetry do
   alias NativeGossip.Events
   alias NativeGossip.Diagnosis.{EventRules, Snapshot}
   alias NativeGossip.Output.Log
-  alias NativeGossip.Topology.{Directory, Event}
+  alias NativeGossip.Topology.{Directory, Event, Setup}
 
   @moduledoc """
   The `:telemetry` events and metrics of `NativeGossip.Strategy`.
@@ -28,6 +28,8 @@ defmodule NativeGossip.Telemetry do
   | `source`, `target` | `{address, port}`. Addresses are `:inet` tuples |
   | `interface` | for packets, its name or nil. Otherwise a map with `name`, `index` and `address` |
   | `address` of a connection | its other end, if the peer's heartbeats come from elsewhere |
+  | `lost_address` | this end of a connection, if this host no longer has that address |
+  | `udp_port` | the topology's `port` |
   | `heartbeat_form` | `:sealed`, `:signed` or `:plain` |
   | `taken`, `lost` | heartbeats received and missed so far; nil if the node doesn't sign |
   | `probing` | whether a probe will look for the cause, and emit `[:native_gossip, :connect, :failed]` |
@@ -41,7 +43,8 @@ defmodule NativeGossip.Telemetry do
   | `awaited`, `outcome`, `alive` | the `:nodes` option, `:ok` or `:error`, and whether this node has a name |
   | `names_missing` | whether the nodes were connected in time, but `global` didn't have their names yet |
   | `connected`, `absent`, `heard`, `waited_ms` | see `NativeGossip.await/2` |
-  | `option`, `suggestion`, `flag` | a key of the config, the option that it resembles, and a flag of the VM |
+  | `option`, `suggestion`, `holds_options` | a key of the config, the option that it resembles, and whether its value is a keyword list |
+  | `flag` | a flag of the VM |
   | `expected` | whether it is probably harmless, and so only an info: a missing name or secret, a seed that isn't listed yet, or multicast that fails on a node with seeds |
   | `heartbeats_arrive` | if ticks timed out, whether the peer was still heard |
   | `loops`, `schedulers` | the number of topologies and of dirty IO schedulers |
@@ -179,9 +182,6 @@ defmodule NativeGossip.Telemetry do
   end
 
   defp finding_code(name, fields) do
-    case EventRules.of_event({name, fields}) do
-      nil -> nil
-      finding -> finding.code
-    end
+    with %{code: code} <- EventRules.of_event({name, fields}, %Setup{}), do: code
   end
 end

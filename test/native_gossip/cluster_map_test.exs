@@ -69,6 +69,28 @@ defmodule NativeGossip.ClusterMapTest do
     assert "#{map}" =~ "- on #{@a}, #{@b}: [cookie] seen. Fix"
   end
 
+  test "nodes that see the same are listed once, even if their advice differs" do
+    filtered = &[findings: [record(code: "filtered", level: "info", seen: "seen", fix: &1)]]
+    replies = [answer(@a, [@b], filtered.("One")), answer(@b, [@a], filtered.("Another"))]
+    assert [%{code: :filtered, seen_by: [@a, @b]}] = map(replies).findings
+  end
+
+  test "advice fits the node that doesn't hear, or the asker if that node is older" do
+    fix = fn of_deaf_node ->
+      asker = answer(@a, [@b], port: 4000, seeds: true)
+
+      [%{code: :one_way, fix: fix}] =
+        map([asker, answer(@b, [], [connected: [@a]] ++ of_deaf_node)]).findings
+
+      fix
+    end
+
+    assert fix.([]) =~ ~r/seed.*UDP port 4000/
+    assert fix.(port: 4001) =~ ~r/seed.*UDP port 4001/
+    refute fix.(port: 4001, seeds: false) =~ "seed"
+    refute fix.(port: 4001, loopback_only: true) =~ "firewall"
+  end
+
   defp reports(code, nodes),
     do: [findings: for(node <- nodes, do: record(code: code, nodes: [node], seen: "to #{node}"))]
 

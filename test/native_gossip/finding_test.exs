@@ -4,8 +4,8 @@ defmodule NativeGossip.FindingTest do
 
   alias NativeGossip.{Doctor, Events, Finding, Native, Options, Probe, Status}
   alias NativeGossip.ClusterMap.Reports
-  alias NativeGossip.Diagnosis.{Advice, Rules, Table}
-  alias NativeGossip.Topology.Throttle
+  alias NativeGossip.Diagnosis.{Rules, Table}
+  alias NativeGossip.Topology.{Setup, Throttle}
 
   @ip {10, 0, 0, 6}
   @eth0 %{name: "eth0", index: 2, address: {10, 0, 0, 5}}
@@ -25,7 +25,7 @@ defmodule NativeGossip.FindingTest do
       [node: "b@h", source: {@ip, 1}, target: {@ip, 1}, address: {@ip, 1}, group: @ip] ++
         [cause: :twin, fault: :join, warning: :secret_nil, probe: result(:cookie), step: :bind] ++
         [wanted: {:name, "eth9"}, reason: :down, some: [@eth0], text: "no", name: "app"] ++
-        [allow: ["a@*"], cluster: "app"] ++
+        [allow: ["a@*"], cluster: "app", lost_address: @ip] ++
         [heartbeat_form: :plain, addresses: [@ip], connected: [:b@h], outcome: :error] ++
         [interface: if(name == :heartbeat_received, do: "eth0", else: @eth0)]
 
@@ -45,20 +45,6 @@ defmodule NativeGossip.FindingTest do
         Enum.map(causes, &{:connect_failed, probe: result(&1)})
 
     for {name, fields} <- events, do: refute(sentence(name, fields) =~ ~r/[{}]|  |: nil\b/)
-  end
-
-  test "advice that changes a shared setting names the safe way or the cost" do
-    changes = ~r/start all nodes|gen\.secret|trim|resolve: true|own cookie/i
-    risky = for {_code, _level, _seen, fix} <- Table.rows(:all), fix =~ changes, do: fix
-    assert risky != []
-    for fix <- risky, do: assert(fix =~ "split")
-  end
-
-  test "where two nodes differ, the advice says which one to change" do
-    for code <-
-          ~w(undecryptable unsealed signature cluster cookie name_form name_forms tls_here tls_there)a do
-      assert Table.fix(code) =~ "Only change the node that is left out"
-    end
   end
 
   test "placeholders keep their names in the docs" do
@@ -86,19 +72,19 @@ defmodule NativeGossip.FindingTest do
   test "an OS error names no cause that it doesn't prove" do
     assert sentence(:fault_raised, fault: :socket, code: 98) =~ "the program that holds the port"
     refute sentence(:fault_raised, fault: :socket, code: 13) =~ "1023"
-    assert sentence(:fault_raised, fault: :send_to, code: 1) =~ ": no. Check this host's firewall"
+    assert sentence(:fault_raised, fault: :send_to, code: 1) =~ ": no. Check this host's routes"
   end
 
   test "a peer on this host whose name leads nowhere gets the advice to use localhost" do
     for code <- [:name_unresolved, :name_elsewhere] do
-      fix = &Probe.finding(result(code, heard_from: &1)).fix
+      fix = &Probe.finding(result(code, heard_from: &1), %Setup{name_kind: :short}).fix
       assert fix.({127, 0, 0, 1}) =~ "--sname a@localhost"
       refute fix.({192, 0, 2, 7}) =~ "localhost"
     end
   end
 
   test "the advice only names the flag for resolve if that is missing" do
-    fix = &Probe.finding(result(&1, port: nil, resolver: &2)).fix
+    fix = &Probe.finding(result(&1, port: nil, resolver: &2), %Setup{resolve?: &2 != nil}).fix
 
     for code <- ~w(epmd_refused epmd_filtered host_unreachable name_unresolved name_elsewhere)a do
       assert fix.(code, :erl_epmd) =~ "-epmd_module"
@@ -113,16 +99,6 @@ defmodule NativeGossip.FindingTest do
       [{name, fields}] = Options.Rules.warnings(Options.validate!(config, :lan), config)
       assert Events.sentence(name, fields) =~ advice
     end
-  end
-
-  test "the loopback is only advised outside development, and with its cost" do
-    fix = &Finding.new(:local_only, expected: &1).fix
-    refute fix.(true) =~ "multicast_if"
-    assert fix.(false) =~ ~r/multicast_if.*keeps other hosts out/
-  end
-
-  test "the advice on a weak cookie asks for a secret before it requires signatures" do
-    assert Table.fix(:cookie_weak) =~ ~r/own cookie.*a secret.*authentication: :required/
   end
 
   test "all nodes report a pair in the same words, so that the map has it once" do
@@ -142,25 +118,8 @@ defmodule NativeGossip.FindingTest do
     end
   end
 
-  test "advice about a firewall that stops heartbeats names TCP first, and the real UDP port" do
-    rows = Enum.flat_map([:host, :network, :config], &Table.rows/1)
-    codes = for {code, _level, _seen, fix} <- rows, fix =~ "firewall", do: code
-    assert :no_echo in codes
-
-    for {code, os} <- [{:alone, :nt} | for(code <- codes, os <- [:linux, :nt], do: {code, os})] do
-      assert [before, rest] =
-               String.split(Advice.fix(code, %{udp_port: 4000}, os), "UDP", parts: 2)
-
-      assert before =~ "TCP"
-      assert rest =~ "4000"
-      refute rest =~ "45892"
-    end
-
-    assert Table.fix(:seeds) =~ "/udp"
-  end
-
   test "warnings come before infos" do
-    info = Finding.new(:cluster, source: {@ip, 1})
+    info = Finding.new(:cluster, [source: {@ip, 1}], %Setup{})
     warning = Probe.finding(result(:cookie))
     assert Finding.sort([info, warning]) == [warning, info]
   end
@@ -171,24 +130,9 @@ defmodule NativeGossip.FindingTest do
     assert String.split(String.replace(shown, " (…)", "")) == String.split("#{finding}")
   end
 
-  test "macOS and Windows get their own advice" do
-    facts = [target: {@ip, 1}, address: {@ip, 1}, interface: @eth0, step: :bind, text: "no"]
-
-    for {os, code, error, advice} <- [
-          {{:unix, :darwin}, :send_by, [code: 65], "Local Network"},
-          {{:unix, :darwin}, :send_to, [posix: :ehostunreach], "Local Network"},
-          {{:win32, :nt}, :socket, [code: 10_013], "Cluster.Strategy.Gossip"},
-          {{:win32, :nt}, :socket, [code: 10_048], "Cluster.Strategy.Gossip"},
-          {{:win32, :nt}, :alone, [], ~r/`New-NetFirewallRule[^`]*-LocalPort/}
-        ] do
-      assert Finding.new(code, error ++ facts, os).fix =~ advice
-      refute Finding.new(code, error ++ facts, {:unix, :linux}).fix =~ advice
-    end
-  end
-
   defp codes(status) do
     status = struct(Status, [interval_ms: 5_000, faults: [], counters: %{cluster: 0}] ++ status)
-    facts = %{failing: %{}, problems: [], hidden: [], twin: nil, alone?: true, seeds?: false}
+    facts = %{failing: %{}, problems: [], hidden: [], twin: nil, alone?: true, setup: %Setup{}}
     Enum.map(Rules.of_topology(status, facts, []), & &1.code)
   end
 
@@ -196,6 +140,12 @@ defmodule NativeGossip.FindingTest do
     refused = &[last_refused: %{unsealed: %{source: {@ip, 1}, ms: &1}}]
     assert codes(refused.(100)) == [:unsealed]
     assert codes(refused.(31_000)) == [:alone]
+  end
+
+  test "allow only warns on a node that is alone, and whose own name it excludes" do
+    level = &Events.level(:packets_refused, %{cause: :filtered, alone: &1, excludes_self: &2})
+    assert level.(true, true) == :warning
+    assert [level.(false, true), level.(true, false)] == [:info, :info]
   end
 
   test "a state that changes all day takes 17 log lines, and one that stays takes one" do
@@ -214,9 +164,10 @@ defmodule NativeGossip.FindingTest do
     for module <- [Probe.Cause, Probe.Explanation],
         do: assert(apply(module, :sentence, [result(:cookie)]) == to_string(finding))
 
-    for module <- [Probe.Cause, Doctor.Kind],
-        name <- apply(module, :all, []) -- [:not_alive],
-        do: assert(apply(module, :table, []) =~ apply(module, :remedy, [name]))
+    for module <- [Probe.Cause, Doctor.Kind], name <- apply(module, :all, []) do
+      assert apply(module, :remedy, [name]) =~ ~r/^[A-Z][^{]+$/
+      assert apply(module, :table, []) =~ "| `cookie` |"
+    end
 
     assert %{kind: :unconnectable, cause: :cookie} = Doctor.Finding.from(finding)
 

@@ -7,7 +7,7 @@ defmodule NativeGossip.ClusterMap.Answer do
   alias NativeGossip.Diagnosis.{Snapshot, Thresholds}
   alias NativeGossip.Options.Enabled
   alias NativeGossip.Output.Words
-  alias NativeGossip.Topology.Directory
+  alias NativeGossip.Topology.{Directory, Setup}
 
   @typedoc "Has every field of `@answer`. `findings` is nil if the node's version has none."
   @type t :: %{atom => term}
@@ -41,6 +41,8 @@ defmodule NativeGossip.ClusterMap.Answer do
     draining: :boolean,
     interval_ms: :integer,
     port: :integer,
+    seeds: {:optional, :boolean},
+    loopback_only: :boolean,
     faults: {:list, :string},
     refused: {:list, :string},
     hears: {:list, {:record, @link}},
@@ -69,7 +71,9 @@ defmodule NativeGossip.ClusterMap.Answer do
       hidden: Node.list(:hidden),
       draining: Enum.any?(statuses, & &1.draining),
       interval_ms: statuses |> Enum.map(& &1.interval_ms) |> Enum.max(fn -> nil end),
-      port: Enum.find_value(statuses, &elem(&1.socket.target, 1)),
+      port: Enum.find_value(snapshots, & &1.setup.udp_port),
+      seeds: Enum.any?(snapshots, & &1.setup.seeds?),
+      loopback_only: Enum.any?(snapshots, & &1.setup.loopback_only?),
       faults: Enum.filter(findings, &Map.has_key?(&1.facts, :fault)),
       refused: Enum.flat_map(statuses, &recent_refusals/1),
       hears: Enum.map(peers, &Peer.to_map/1),
@@ -92,6 +96,18 @@ defmodule NativeGossip.ClusterMap.Answer do
     |> Enum.filter(fn {_cause, last} -> Thresholds.recent?(last.ms, status.interval_ms) end)
     |> Enum.sort()
     |> Enum.map(&Status.refusal(&1, status))
+  end
+
+  @doc "The parts of a node's setup that a comparison's advice depends on. What an older version leaves out is as in `like`."
+  @spec setup(t | nil, like :: Setup.t()) :: Setup.t()
+  def setup(nil, like), do: like
+
+  def setup(answer, like) do
+    %Setup{
+      udp_port: answer.port || like.udp_port,
+      seeds?: if(answer.seeds == nil, do: like.seeds?, else: answer.seeds),
+      loopback_only?: answer.loopback_only
+    }
   end
 
   @doc "Reads the answer of any version."

@@ -4,12 +4,15 @@ defmodule NativeGossip.ClusterMap.Comparison do
   #
   # A pair is *deaf* if `from` gets no heartbeats from `to`, although `to` is known to send them.
 
-  alias NativeGossip.{ClusterMap, Finding}
+  alias NativeGossip.ClusterMap
   alias NativeGossip.ClusterMap.Pairs
   alias NativeGossip.Output.Words
 
+  @typedoc "The code and the facts of a finding."
+  @type observation :: {atom, keyword}
+
   @doc "Has one finding per node rather than per pair: a cluster that is split in half has thousands of deaf pairs."
-  @spec of_hearing([Pairs.t()]) :: [Finding.t()]
+  @spec of_hearing([Pairs.t()]) :: [observation]
   def of_hearing(pairs) do
     deaf = only_in_deaf_pairs(pairs, :from)
     mute = only_in_deaf_pairs(pairs, :to)
@@ -18,8 +21,8 @@ defmodule NativeGossip.ClusterMap.Comparison do
       Enum.filter(pairs, &(&1.hearing == :deaf and &1.from not in deaf and &1.to not in mute))
 
     Enum.concat([
-      Enum.map(deaf, &Finding.new(:hears_nobody, node: &1)),
-      Enum.map(mute, &Finding.new(:heard_by_nobody, node: &1)),
+      Enum.map(deaf, &{:hears_nobody, node: &1}),
+      Enum.map(mute, &{:heard_by_nobody, node: &1}),
       of_deaf_pairs(remaining, Map.new(pairs, &{{&1.from, &1.to}, &1.hearing}))
     ])
   end
@@ -47,7 +50,7 @@ defmodule NativeGossip.ClusterMap.Comparison do
     |> Enum.sort()
     |> Enum.flat_map(fn
       {{:duplicate, _node}, _others} -> []
-      {{code, node}, others} -> [Finding.new(code, node: node, others: others)]
+      {{code, node}, others} -> [{code, node: node, others: others}]
     end)
   end
 
@@ -58,7 +61,7 @@ defmodule NativeGossip.ClusterMap.Comparison do
   defp code(_pair, _unknown), do: :not_heard
 
   @doc "Says why the peers of some nodes are unknown."
-  @spec of_missing_answers(ClusterMap.t()) :: [Finding.t()]
+  @spec of_missing_answers(ClusterMap.t()) :: [observation]
   def of_missing_answers(map) do
     asker = Enum.find(map.nodes, &(&1.name == map.node))
 
@@ -79,17 +82,17 @@ defmodule NativeGossip.ClusterMap.Comparison do
 
   defp of_status(:gone, nodes, _map) do
     for {lost_ms, names} <- Enum.group_by(nodes, & &1.lost_ms, & &1.name) do
-      Finding.new(:gone, others: names, since: since(lost_ms), lost_ms: lost_ms)
+      {:gone, others: names, since: since(lost_ms), lost_ms: lost_ms}
     end
   end
 
   defp of_status(:not_asked, nodes, map) do
-    [Finding.new(:not_asked, asker: map.node, others: Enum.map(nodes, & &1.name))]
+    [{:not_asked, asker: map.node, others: Enum.map(nodes, & &1.name)}]
   end
 
   defp of_status(status, nodes, map) do
     for node <- nodes do
-      Finding.new(status, node: node.name, reason: node.reason, timeout_ms: map.timeout_ms)
+      {status, node: node.name, reason: node.reason, timeout_ms: map.timeout_ms}
     end
   end
 

@@ -7,6 +7,7 @@ defmodule NativeGossip.ClusterMap.Findings do
   alias NativeGossip.ClusterMap.{Answer, Comparison, Pairs, Reports}
   alias NativeGossip.Diagnosis.{Table, Thresholds}
   alias NativeGossip.Output.Words
+  alias NativeGossip.Topology.Setup
 
   @of_unmet_nodes [:apart, :not_heard, :not_asked]
 
@@ -22,18 +23,29 @@ defmodule NativeGossip.ClusterMap.Findings do
       |> Enum.concat()
       |> Reports.merge()
 
+    to_finding = &to_finding(&1, answers, map.node)
+
     of_hearing =
-      rows |> Enum.concat() |> Comparison.of_hearing() |> Enum.reject(&explained?(&1, reported))
+      rows
+      |> Enum.concat()
+      |> Comparison.of_hearing()
+      |> Enum.map(to_finding)
+      |> Enum.reject(&explained?(&1, reported))
 
     compared =
-      (of_hearing ++ Comparison.of_missing_answers(map))
-      |> Enum.map(&put_udp_port(&1, answers, map.node))
+      (of_hearing ++ Enum.map(Comparison.of_missing_answers(map), to_finding))
       |> Enum.map(&blame_flag(&1, answers))
       |> Enum.map(&attribute/1)
 
     (reported ++ compared)
     |> Enum.map(&to_public/1)
     |> Finding.sort()
+  end
+
+  # The advice is for the node that doesn't hear or answer. It is probably set up like the one that asks.
+  defp to_finding({code, facts}, answers, asker) do
+    usual = Answer.setup(answers[asker], %Setup{})
+    Finding.new(code, facts, Answer.setup(answers[facts[:node]], usual))
   end
 
   ## What the nodes report
@@ -50,19 +62,17 @@ defmodule NativeGossip.ClusterMap.Findings do
     lossy = Enum.filter(links, &Thresholds.lossy?/1)
     unconnected = Enum.map(links, & &1.name) -- node.connected
 
-    Enum.concat([
-      Enum.map(node.faults, &Finding.new(:fault, text: &1)),
-      Enum.map(node.refused, &Finding.new(:refuses, text: &1)),
-      Enum.map(lossy, &lossy_finding/1),
-      Enum.map(unconnected, &Finding.new(:not_connected, node: &1))
-    ])
+    [
+      Enum.map(node.faults, &{:fault, text: &1}),
+      Enum.map(node.refused, &{:refuses, text: &1}),
+      Enum.map(lossy, &{:lossy, [node: &1.name] ++ Thresholds.loss_facts(&1, &1.name)}),
+      Enum.map(unconnected, &{:not_connected, node: &1})
+    ]
+    |> Enum.concat()
+    |> Enum.map(fn {code, facts} -> Finding.new(code, facts, %Setup{}) end)
   end
 
   defp own_findings(_node, answer), do: answer.findings
-
-  defp lossy_finding(link) do
-    Finding.new(:lossy, [node: link.name] ++ Thresholds.loss_facts(link, link.name))
-  end
 
   # With other nodes in the map, the comparison says more than a node's own `:alone` or `:fell_silent`.
   defp superseded?(%{code: :alone}, _pairs, present), do: length(present) > 1
@@ -83,11 +93,6 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   defp explained?(%{nodes: nodes}, reported) do
     Enum.any?(reported, &(&1.code in Table.codes(:host) and nodes -- &1.faulty == []))
-  end
-
-  # The first node is the one that doesn't hear. An older version doesn't tell its port, which is usually the asker's.
-  defp put_udp_port(finding, answers, asker) do
-    Finding.put_udp_port(finding, Enum.find_value(finding.nodes ++ [asker], &answers[&1][:port]))
   end
 
   # With one common seed, it is normal that nodes don't hear each other. They only stay apart if a flag keeps `global`

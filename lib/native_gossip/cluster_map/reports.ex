@@ -39,14 +39,13 @@ defmodule NativeGossip.ClusterMap.Reports do
 
   defp subjects({_reporter, finding} = report), do: [finding.nodes, link(report)]
 
+  # Nodes that see the same may give different advice, which depends on their setup and their version.
   defp merge_identical(reports) do
     reports
-    |> Enum.group_by(
-      fn {_reporter, finding} -> finding end,
-      fn {reporter, _finding} -> reporter end
-    )
+    |> Enum.group_by(fn {_reporter, finding} -> Map.delete(finding, :fix) end)
     |> Enum.sort()
-    |> Enum.map(fn {finding, reporters} ->
+    |> Enum.map(fn {_seen, alike} ->
+      {reporters, [finding | _]} = Enum.unzip(alike)
       faulty = if finding.nodes == [], do: reporters, else: finding.nodes
       Map.merge(finding, %{seen_by: reporters, faulty: faulty})
     end)

@@ -38,17 +38,11 @@ defmodule NativeGossip.Diagnosis.Dialling do
       domain: :net_kernel.get_state()[:name_domain],
       allowed: Otp.allowed(),
       connected: Node.list(:connected),
-      carrier: carrier(Distribution.proto_dist()),
+      carrier: Distribution.carrier(),
       epmd: Otp.epmd_module(),
       epmd_port: epmd_port()
     }
   end
-
-  defp carrier("inet_tcp"), do: {:inet, :tcp}
-  defp carrier("inet_tls"), do: {:inet, :tls}
-  defp carrier("inet6_tcp"), do: {:inet6, :tcp}
-  defp carrier("inet6_tls"), do: {:inet6, :tls}
-  defp carrier(other), do: {if(other =~ "6", do: :inet6, else: :inet), :other}
 
   # `erl` turns ERL_EPMD_PORT into this argument.
   defp epmd_port do

@@ -6,9 +6,10 @@ defmodule NativeGossip.Diagnosis.EventRules do
   alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Options.Address
   alias NativeGossip.Output.Words
-  alias NativeGossip.Topology.Event
+  alias NativeGossip.Topology.{Event, Setup}
 
   @foreign Event.foreign_causes()
+  @named_as_findings ~w(name_shared global_stuck mnesia_apart cookie_weak seeds_cut seed_unresolved)a
 
   @spec level(Event.name(), fields :: map) :: :debug | :info | :warning
   def level(:packets_refused, %{cause: :doctor}), do: :info
@@ -38,54 +39,32 @@ defmodule NativeGossip.Diagnosis.EventRules do
   def level(name, _fields), do: Event.describe(name).level
 
   @doc "The finding that an event reports, if any."
-  @spec of_event(Event.t()) :: Finding.t() | nil
-  def of_event({:packets_refused, %{cause: :doctor}}), do: nil
+  @spec of_event(Event.t(), Setup.t()) :: Finding.t() | nil
+  def of_event({:connect_failed, fields}, setup), do: Probe.finding(fields.probe, setup)
 
-  def of_event({:packets_refused, %{cause: :twin} = fields} = event) do
-    event_finding(event, :twin, Map.put(fields, :loopback?, Address.loopback_name?(node())))
+  def of_event({name, fields}, setup) do
+    with {code, facts} <- observed(name, fields) do
+      %{Finding.new(code, facts, setup) | level: level(name, fields)}
+    end
   end
 
-  def of_event({:packets_refused, fields} = event), do: event_finding(event, fields.cause, fields)
+  defp observed(:packets_refused, %{cause: :doctor}), do: nil
+  defp observed(:packets_refused, fields), do: {fields.cause, fields}
+  defp observed(:option_warning, fields), do: {fields.warning, fields}
+  defp observed(:fault_raised, fields), do: {fields.fault, with_host_facts(fields)}
+  defp observed(name, _fields) when name in [:node_unnamed, :node_stopped], do: {:not_alive, []}
+  defp observed(:twin_awaited, fields), do: {:twin, Map.put(fields, :waiting, true)}
+  defp observed(:peer_unreachable, %{probing: true}), do: nil
+  defp observed(:peer_unreachable, fields), do: {:not_connected, fields}
+  defp observed(name, fields) when name in @named_as_findings, do: {name, fields}
 
-  def of_event({:option_warning, fields} = event),
-    do: event_finding(event, fields.warning, fields)
-
-  def of_event({:fault_raised, fields} = event) do
-    event_finding(event, fields.fault, with_host_facts(fields))
-  end
-
-  def of_event({:seed_unresolved, fields} = event) do
-    event_finding(event, :seed_unresolved, fields)
-  end
-
-  def of_event({:node_unnamed, _fields} = event), do: event_finding(event, :not_alive, [])
-  def of_event({:node_stopped, _fields}), do: Finding.new(:not_alive)
-  def of_event({:twin_awaited, fields}), do: Finding.new(:twin, Map.put(fields, :waiting, true))
-  def of_event({:peer_unreachable, %{probing: true}}), do: nil
-  def of_event({:peer_unreachable, fields}), do: Finding.new(:not_connected, fields)
-  def of_event({:connect_failed, fields}), do: Probe.finding(fields.probe)
-
-  def of_event({name, %{node: node, off_ms: off_ms}})
-      when name in [:clock_off, :unproven, :clock_moved] and off_ms != 0 do
-    clock_finding(node, off_ms)
-  end
-
-  def of_event({name, fields})
-      when name in [:name_shared, :global_stuck, :mnesia_apart, :cookie_weak, :seeds_cut] do
-    Finding.new(name, fields)
-  end
-
-  def of_event(_news), do: nil
-
-  @spec clock_finding(node :: String.t(), off_ms :: integer) :: Finding.t()
-  def clock_finding(node, off_ms) do
+  defp observed(name, %{node: node, off_ms: off_ms})
+       when name in [:clock_off, :unproven, :clock_moved] and off_ms != 0 do
     direction = if off_ms < 0, do: "behind", else: "ahead of"
-    Finding.new(:clock, node: node, off_ms: off_ms, direction: direction)
+    {:clock, node: node, off_ms: off_ms, direction: direction}
   end
 
-  defp event_finding({name, fields}, code, facts) do
-    %{Finding.new(code, facts) | level: level(name, fields)}
-  end
+  defp observed(_news, _fields), do: nil
 
   # Faults about interfaces are easier to mend if they say what the host has instead.
   defp with_host_facts(%{fault: :interface_missing, wanted: {_by, wanted}, reason: :down} = fault) do
@@ -109,6 +88,11 @@ defmodule NativeGossip.Diagnosis.EventRules do
     else
       fault
     end
+  end
+
+  # A seed may have a port of its own, and then that is the one to open.
+  defp with_host_facts(%{fault: :seeds, some: [{_address, port} | _]} = fault) do
+    Map.put(fault, :udp_port, port)
   end
 
   defp with_host_facts(fault), do: fault

@@ -6,7 +6,7 @@ defmodule NativeGossip.Diagnosis.Rules do
   alias NativeGossip.{Finding, Otp, Probe, Status}
   alias NativeGossip.Diagnosis.{Causes, EventRules, Evidence, Table, Thresholds, Witness}
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.Event
+  alias NativeGossip.Topology.{Event, Setup}
 
   @typedoc """
   What the core says is wrong with a peer. A problem of the connection also has the result of its last `probe`, or nil.
@@ -22,8 +22,7 @@ defmodule NativeGossip.Diagnosis.Rules do
           problems: [problem],
           hidden: [String.t()],
           twin: %{source: Status.socket_address(), waiting: boolean} | nil,
-          options: map,
-          seeds?: boolean,
+          setup: Setup.t(),
           alone?: boolean
         }
 
@@ -36,23 +35,24 @@ defmodule NativeGossip.Diagnosis.Rules do
 
   @doc "The open findings of a topology. `warnings` are the events that still apply."
   @spec of_topology(Status.t(), facts, [Event.t()]) :: [Finding.t()]
-  def of_topology(status, facts, warnings) do
+  def of_topology(status, %{setup: setup} = facts, warnings) do
     events = fault_events(status, facts) ++ refusal_events(status, facts) ++ warnings
 
     findings =
       Enum.concat([
-        Enum.flat_map(events, &List.wrap(EventRules.of_event(&1))),
-        of_twin(facts.twin, status.node),
-        Enum.flat_map(Map.values(facts.failing), &of_connection(&1, facts.failing)),
-        Enum.map(facts.problems, &of_heartbeats(&1, facts.seeds?)),
-        of_hidden(facts.hidden)
+        Enum.flat_map(events, &List.wrap(EventRules.of_event(&1, setup))),
+        of_twin(facts.twin, status.node, setup),
+        Enum.flat_map(Map.values(facts.failing), &of_connection(&1, facts)),
+        Enum.map(facts.problems, &of_heartbeats(&1, setup)),
+        Enum.map(hidden_names(facts.hidden), &Finding.new(:hidden, [node: &1], setup))
       ])
 
-    Finding.sort(if facts.alone?, do: add_alone(findings, status, facts.seeds?), else: findings)
+    Finding.sort(if facts.alone?, do: add_alone(findings, status, setup), else: findings)
   end
 
+  # A loop without a name, such as the doctor's own, sends nothing to the seeds.
   defp fault_events(status, facts) do
-    seeds_suffice? = facts.seeds? and not facts.alone?
+    seeds_suffice? = facts.setup.seeds? and not facts.alone? and status.node != nil
     Enum.map(status.faults, &Event.fault(&1, seeds_suffice?))
   end
 
@@ -67,7 +67,7 @@ defmodule NativeGossip.Diagnosis.Rules do
 
     for {cause, last} <- recent, all? or not from_twin?(cause, recent) do
       fields = %{cause: cause, alone: facts.alone?, heartbeat_form: status.heartbeat_form}
-      Event.refusal(Map.merge(last, fields), facts[:options])
+      Event.refusal(Map.merge(last, fields), facts.setup)
     end
   end
 
@@ -81,48 +81,52 @@ defmodule NativeGossip.Diagnosis.Rules do
 
   defp from_twin?(_cause, _last_refused), do: false
 
-  defp of_twin(nil, _node), do: []
-  defp of_twin(twin, node), do: [Finding.new(:name_shared, node: node), Finding.new(:twin, twin)]
+  defp of_twin(nil, _node, _setup), do: []
+
+  defp of_twin(twin, node, setup) do
+    [Finding.new(:name_shared, [node: node], setup), Finding.new(:twin, twin, setup)]
+  end
 
   # `probe` is nil until a probe has looked for the cause. An unstable connection isn't reported before that: the core can't
   # see who ends it, and it may only be `global` cutting a healthy one because of another pair.
-  defp of_connection(%{probe: nil, problem: :unstable}, _failing), do: []
+  defp of_connection(%{probe: nil, problem: :unstable}, _facts), do: []
 
-  defp of_connection(%{probe: nil, peer: %{name: name}}, _failing) do
+  defp of_connection(%{probe: nil, peer: %{name: name}}, facts) do
     {_proven, said} = Causes.last_attempt(name)
-    [Evidence.append(Finding.new(:not_connected, node: name, said: said))]
+    [Evidence.append(Finding.new(:not_connected, [node: name, said: said], facts.setup))]
   end
 
-  defp of_connection(%{probe: result}, failing), do: of_probe(result, failing)
+  defp of_connection(%{probe: result}, facts), do: of_probe(result, facts.failing, facts.setup)
 
-  defp of_heartbeats(%{problem: :clock, peer: peer}, _seeds?) do
-    EventRules.clock_finding(peer.name, peer.clock_ms)
+  defp of_heartbeats(%{problem: :clock, peer: peer}, setup) do
+    EventRules.of_event({:clock_off, %{node: peer.name, off_ms: peer.clock_ms}}, setup)
   end
 
-  defp of_heartbeats(%{problem: :lossy, peer: peer} = problem, _seeds?) do
-    Finding.new(:lossy, [node: peer.name] ++ Thresholds.loss_facts(problem, peer.name))
+  defp of_heartbeats(%{problem: :lossy, peer: peer} = problem, setup) do
+    Finding.new(:lossy, [node: peer.name] ++ Thresholds.loss_facts(problem, peer.name), setup)
   end
 
   # A peer whose multicast never came may have this host as its seed.
-  defp of_heartbeats(%{problem: :fell_silent, peer: peer} = problem, seeds?) do
-    Finding.new(:fell_silent, node: peer.name, by_seeds?: seeds? or not problem.in_group)
+  defp of_heartbeats(%{problem: :fell_silent, peer: peer} = problem, setup) do
+    by_seeds? = setup.seeds? or not problem.in_group
+    Finding.new(:fell_silent, [node: peer.name, by_seeds?: by_seeds?], setup)
   end
 
-  defp of_heartbeats(%{problem: code, peer: peer}, _seeds?),
-    do: Finding.new(code, node: peer.name)
-
-  defp of_hidden([]), do: []
+  defp of_heartbeats(%{problem: code, peer: peer}, setup),
+    do: Finding.new(code, [node: peer.name], setup)
 
   # If this node is hidden, all its peers look hidden too. The finding is then about this node.
-  defp of_hidden(peers) do
-    names = if Otp.hidden?(), do: ["#{node()}"], else: Enum.take(peers, @max_hidden)
-    Enum.map(names, &Finding.new(:hidden, node: &1))
-  end
+  defp hidden_names([]), do: []
+
+  defp hidden_names(peers),
+    do: if(Otp.hidden?(), do: ["#{node()}"], else: Enum.take(peers, @max_hidden))
 
   @doc "The finding of a probe, unless it is over or only follows from another one."
-  @spec of_probe(Probe.Result.t(), failing :: map) :: [Finding.t()]
-  def of_probe(result, failing) do
-    if over?(result) or side_effect?(result, failing), do: [], else: [Probe.finding(result)]
+  @spec of_probe(Probe.Result.t(), failing :: map, Setup.t()) :: [Finding.t()]
+  def of_probe(result, failing, setup) do
+    if over?(result) or side_effect?(result, failing),
+      do: [],
+      else: [Probe.finding(result, setup)]
   end
 
   defp over?(%{cause: :kept_apart, node: node}) do
@@ -138,19 +142,19 @@ defmodule NativeGossip.Diagnosis.Rules do
   end
 
   @doc "Adds that no other node is heard, unless a finding already explains why."
-  @spec add_alone([Finding.t()], Status.t(), seeds? :: boolean) :: [Finding.t()]
-  def add_alone(findings, status, seeds?) do
+  @spec add_alone([Finding.t()], Status.t(), Setup.t()) :: [Finding.t()]
+  def add_alone(findings, status, setup) do
     # The core counts the fallback broadcasts that aren't meant for this node, but doesn't report them.
     broadcasts? = status.counters.cluster > 0 and not is_map_key(status.last_refused, :cluster)
 
     facts = [
       broadcasts_refused?: broadcasts?,
       local_only?: Enum.any?(findings, &(&1.code == :local_only)),
-      loopback_only?: not seeds? and only_loopback?(status.memberships)
+      loopback_only?: not setup.seeds? and only_loopback?(status.memberships)
     ]
 
     if Enum.all?(findings, &advice?/1),
-      do: [Finding.new(:alone, facts) | findings],
+      do: [Finding.new(:alone, facts, setup) | findings],
       else: findings
   end
 

@@ -2,14 +2,15 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   @moduledoc false
   # The facts about a topology at one moment, and the status that follows from them.
 
-  alias NativeGossip.{Finding, Native, Peer, Status}
+  alias NativeGossip.{Native, Peer, Status}
   alias NativeGossip.Diagnosis.{Causes, MnesiaWatch, Rules}
   alias NativeGossip.Repair.{GlobalGuard, Limits}
-  alias NativeGossip.Topology.{Entry, Event, Loop, NodeWatch}
+  alias NativeGossip.Topology.{Entry, Event, Loop, NodeWatch, Setup}
 
   @typedoc "`peers` is empty unless asked for."
   @type t :: %{
           status: Status.t(),
+          setup: Setup.t(),
           peers: [Peer.t()],
           failing: Rules.failing(),
           unconnected: non_neg_integer
@@ -82,6 +83,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     {of_connections, of_heartbeats} =
       Enum.split_with(fields.problems, &(&1.problem in [:unreachable, :unstable]))
 
+    setup = Setup.new(options, status.heartbeat_form)
     failing = Map.new(of_connections, &{&1.peer.name, with_probe(&1)})
 
     facts = %{
@@ -89,8 +91,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
       problems: of_heartbeats,
       hidden: reading.hidden,
       twin: fields.twin,
-      options: options,
-      seeds?: options.seeds != [],
+      setup: setup,
       alone?: fields.heard == 0
     }
 
@@ -99,10 +100,9 @@ defmodule NativeGossip.Diagnosis.Snapshot do
         Peer.new(peer, failing[peer.name][:probe], peer.name in reading.hidden)
       end
 
-    findings = Rules.of_topology(status, facts, warnings)
-
     %{
-      status: %{status | findings: Enum.map(findings, &Finding.put_udp_port(&1, options.port))},
+      status: %{status | findings: Rules.of_topology(status, facts, warnings)},
+      setup: setup,
       peers: peers,
       failing: failing,
       unconnected: fields.unconnected

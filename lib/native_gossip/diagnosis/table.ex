@@ -1,36 +1,20 @@
 defmodule NativeGossip.Diagnosis.Table do
   @moduledoc false
-  # Every finding: its code, its level, what was seen (with facts in braces) and what to do.
-  # A row names a cause only if there is proof. Otherwise it lists checks, the most likely cause first.
+  # Every finding: its code, its level, what was seen, and what to do on a node that nothing is known about. `Template` fills
+  # in the names in braces. A row names a cause only if there is proof.
   # Findings of one level are reported in this order, so that causes come before their effects.
 
-  @by_address "in a release, RELEASE_DISTRIBUTION=name and RELEASE_NODE=app@ADDRESS"
+  import NativeGossip.Diagnosis.Caveats
 
-  @overload "If nodes are short of CPU, give them more, or raise net_setuptime"
+  @overload "If the nodes are short of CPU, give them more, or raise net_setuptime"
 
-  # Users follow advice node by node, in a cluster that runs. So it names the safe way or the cost.
-  @splits "A rolling change of this splits a running cluster"
-  @in_rounds "To add or change a secret without a split, take the rounds in the manual's page \"Operations\""
+  @same_kind "Give the nodes the same kind of name: --sname app, or --name app@ADDRESS. #{left_out()}"
 
-  # Both ends report a mismatch, so the node that is wrong reports it about each healthy one.
-  @left_out "Only change the node that is left out"
-
-  # During a blue/green deploy, the two releases on a host share their port.
-  @shared_port "With seeds, check whether nodes on one host share the UDP port: only one of them gets a seed's packets"
-
-  # A node that is heard but can't be dialled makes `global` cut others, so the order matters. `Advice` adds the port's number.
-  @udp_port "the topology's UDP port"
-  @firewall "Behind a firewall, pin the distribution's TCP ports. Open them and epmd's port first, then #{@udp_port} " <>
-              "(see \"Prepare the network\" in the manual)"
-
-  @pin_ports "To pin it, put -kernel inet_dist_listen_min 9100 inet_dist_listen_max 9110 in rel/vm.args.eex"
-
-  @same_kind "Start the nodes with the same kind of name: --sname (in a release, RELEASE_DISTRIBUTION=sname and no dots in RELEASE_NODE), " <>
-               "or --name with a full host name or an address (#{@by_address}). #{@left_out}"
+  @by_dns "Give {host} its right address in the DNS or in /etc/hosts, or give all nodes a secret and resolve: true. #{in_rounds()}"
 
   @host [
     {:not_alive, :warning, "this node has no name, so it sends no heartbeats and can't connect",
-     "Start it with --name or --sname. In a release, set RELEASE_DISTRIBUTION=sname, or remove that variable"},
+     "Start it with --sname or --name"},
     {:socket, :warning, "can't use the UDP socket {address} ({step}): {text}",
      "Check the options port and if_addr"},
     {:scan, :warning, "can't look up this host's {step}: {text}",
@@ -49,51 +33,51 @@ defmodule NativeGossip.Diagnosis.Table do
      "can't join {group} on {missing} of {of} interfaces, including {some}: {text}",
      "List the interfaces you need in multicast_if. On Linux, you can raise net.ipv4.igmp_max_memberships"},
     {:send_by, :warning, "can't send to {target} on {interface}: {text}",
-     "Check this host's firewall and routes. #{@firewall}"},
+     "Check this host's routes, and what its firewall lets out. #{tcp_first()}"},
     {:send_to, :warning, "can't send to {target}: {text}",
-     "Check this host's firewall and routes. #{@firewall}"},
+     "Check this host's routes, and what its firewall lets out. #{tcp_first()}"},
     {:no_echo, :warning, "this host's own packets to {group} don't come back on {interface}",
-     "#{@firewall}. If you have set a broadcast address, check that it is that of this host's network"},
+     "Check this host's firewall. #{tcp_first()}"},
     {:no_multicast, :warning,
      "multicast is switched off on {interface}, and no other host is heard",
-     "Switch it on, choose another interface with multicast_if, or use seeds"}
+     "Switch it on, or choose another interface with multicast_if"}
   ]
 
   @packets [
     {:undecryptable, :warning, "packets from {source} can't be decrypted with this node's secret",
-     "If the sender belongs to this cluster, give both nodes the same secret, in which quotes and whitespace count. #{@left_out}"},
+     "If the sender belongs to this cluster, give both nodes the same secret, in which quotes and whitespace count. #{left_out()}"},
     {:unsealed, :warning, "heartbeats from {source} are plain, but this node has a secret",
-     "Give both nodes the same secret. #{@left_out}. #{@in_rounds}"},
+     "If the sender belongs to this cluster, give it this node's secret. #{in_rounds()}"},
     {:signature, :warning,
      "the signature of heartbeats from {source} doesn't match this node's secret",
-     "Give both nodes the same secret. #{@left_out}. If they already agree, the packets were forged or altered"},
+     "Give both nodes the same secret. #{left_out()}"},
     {:malformed, :warning, "packets from {source} aren't heartbeats that this node can read",
-     "Check whether the sender has a secret that this node lacks, or whether another program uses the port"},
+     "If the sender belongs to this cluster, it probably has a secret: give this node the same one. Otherwise another program may use the port"},
     {:authenticated_gossip, :warning,
      "packets from {source} are those of libcluster's AuthenticatedGossip, which this node can't read",
      "If the sender belongs to this cluster, run both strategies until all nodes have this one. " <>
        "The steps are under \"From AuthenticatedGossip\" in the manual"},
     {:unsigned, :warning,
      "heartbeats from {source} aren't signed, but this node expects a signature",
-     "Give the sender NativeGossip.Strategy and the secret. Stock nodes need authentication: :compatible " <>
-       "here, and a name that hasn't signed for 2 minutes"},
+     "Give the sender NativeGossip.Strategy and this node's secret. While stock nodes remain, set authentication: :compatible here"},
     {:name_shared, :warning, "two nodes use the name {node}", "Rename one of them"},
     {:twin, :warning, "another node at {source} uses this node's name", "Rename one of them"},
     {:clock, :warning,
      "the heartbeats of {node} are stamped {off_ms} {direction} this node's clock",
-     "Check the clocks of both hosts (NTP). If both are right, the heartbeats are recordings"},
+     "Check the clocks of both hosts (NTP)"},
     {:stale, :warning,
      "heartbeats from {source} are stamped more than a minute off this node's clock",
-     "Check the clocks of both hosts (NTP). If both are right, the heartbeats are recordings"},
+     "Check the clocks of both hosts (NTP)"},
     {:replayed, :warning, "heartbeats from {source} were received before",
      "Check whether the network delays and duplicates packets, or whether that host replays them"},
     {:name, :warning, "heartbeats from {source} contain an invalid node name",
      "Check the sender. A stock node without a name sends nonode@nohost"},
-    {:cluster, :info, "heartbeats from {source} have another cluster label",
-     "If the sender belongs to this cluster, give both nodes the same cluster option, or none. #{@left_out}"},
+    {:cluster, :info,
+     "heartbeats from {source} have another cluster label than this node, which has {cluster}",
+     "If the sender belongs to this cluster, give both nodes the same cluster option, or none. #{left_out()}"},
     {:filtered, :info,
-     "heartbeats from {source} have a node name that the option allow doesn't match",
-     "If the sender belongs to this cluster, correct the patterns, or add one for it"},
+     "heartbeats from {source} have a node name that the option allow ({allow}) doesn't match",
+     "If the sender belongs to this cluster, add a pattern for it"},
     {:over_limit, :info, "packets from {source} are too long, or bring too many new node names",
      "If the names are real, raise max_peers"}
   ]
@@ -107,29 +91,26 @@ defmodule NativeGossip.Diagnosis.Table do
     {:not_allowed_here, :warning, "it isn't on this node's :net_kernel.allow/1 list",
      "Pass it to :net_kernel.allow/1 on this node"},
     {:net_kernel_busy, :warning, "this node's net_kernel didn't answer within {timeout_ms}",
-     "Before OTP 28, one slow DNS lookup can block it. Time `getent hosts HOST` for all nodes. #{@overload}"},
+     "Before OTP 28, a slow DNS lookup can block it, so time `getent hosts HOST` for all nodes. #{@overload}"},
     {:connect_crashed, :warning,
      "the topology's connect or list_nodes function crashed: {reason}",
      "Correct the option, or leave it out to use the default"},
-    {:name_unresolved, :warning, "this host can't resolve {host}: {reason}",
-     "Give all nodes a secret and the option resolve: true, or add the host to the DNS or to /etc/hosts. #{@in_rounds}"},
+    {:name_unresolved, :warning, "this host can't resolve {host}: {reason}", @by_dns},
     {:family, :warning,
      "this node dials over {family}, and {host} has no such address that it can use",
-     "Start all nodes with -proto_dist inet6_tcp, or with inet6_tls for TLS. #{@splits}"},
+     "Start all nodes with -proto_dist inet6_{transport}. #{splits()}"},
     {:name_loopback, :warning,
      "its heartbeats come from {heard_from}, but its name leads to the loopback, and {obstacle}",
-     "Correct /etc/hosts on this host, set resolve: true with a secret, or name the node by an address that other hosts can reach (#{@by_address}). " <>
-       "A rolling change of the secret or the kind of name splits a running cluster"},
+     @by_dns},
     {:name_elsewhere, :warning,
      "its heartbeats come from {heard_from}, but its name leads to {address}, and {obstacle}",
-     "If these are two different hosts, correct the node's name, the DNS or /etc/hosts, or set resolve: true with a secret. #{@in_rounds}"},
+     @by_dns},
     {:host_unreachable, :warning, "a TCP connection to {address} fails: {reason}",
-     "Check that the host is up, then the route, the firewalls and this node's inet_dist_connect_options"},
+     "Check that the host is up, then the route and the firewalls"},
     {:epmd_refused, :warning, "epmd's port {epmd} refuses connections",
-     "Run `epmd -names` on that host, then check the firewalls, ERL_EPMD_PORT and ERL_EPMD_ADDRESS. " <>
-       "If the cluster runs without epmd, this VM needs the same -erl_epmd_port"},
+     "Run `epmd -names` on that host. If epmd answers there, check the firewalls"},
     {:epmd_filtered, :warning, "epmd's port {epmd} didn't answer within {timeout_ms}",
-     "Check that the firewalls let TCP to this port through, and that the host is up"},
+     "Check that the host is up, then that the firewalls let TCP to this port through"},
     {:epmd_silent, :warning,
      "epmd at {epmd} accepted the connection, but didn't answer within {timeout_ms}",
      "Run `epmd -names` on that host. If it hangs too, restart epmd: nodes register again by themselves"},
@@ -139,23 +120,23 @@ defmodule NativeGossip.Diagnosis.Table do
      "{epmd_module}, which replaces epmd here, doesn't know the node's port: {reason}",
      "Check what that module knows about the node"},
     {:name_unregistered, :warning, "epmd at {epmd} doesn't know {name} (it knows {registered})",
-     "Check that the node still runs, uses this epmd rather than a container's, and has no -dist_listen false"},
+     "Check that the node still runs, and that it uses this epmd rather than a container's"},
     {:port_refused, :warning, "its distribution port {endpoint} refuses connections",
      "Check the firewalls, and that the node listens on this address (inet_dist_use_interface)"},
     {:port_filtered, :warning,
      "its distribution port {endpoint} didn't answer within {timeout_ms}",
-     "Check that the node isn't suspended, and that the firewalls let the port through. #{@pin_ports}"},
+     "Check that the firewalls let TCP to this port through, then that the node isn't suspended"},
     {:silent, :warning,
      "{endpoint} accepted the connection, but didn't answer within {timeout_ms}",
-     "Check whether the node is suspended (`ps` shows state T) or waiting for the DNS. #{@overload}"},
+     "Check whether the node is suspended (`ps` shows state T). #{@overload}"},
     {:closed, :warning, "{endpoint} closed the connection at the start of the handshake",
      "Read the other node's log. #{@overload}"},
     {:tls_there, :warning, "it uses TLS, and this node doesn't",
-     "Start both nodes with -proto_dist inet_tls, or neither. #{@left_out}"},
+     "Start both nodes with -proto_dist inet_tls, or neither. #{left_out()}"},
     {:tls_here, :warning, "this node uses TLS, and the other one doesn't",
-     "Start both nodes with -proto_dist inet_tls, or neither. #{@left_out}"},
+     "Start both nodes with -proto_dist inet_tls, or neither. #{left_out()}"},
     {:tls_both, :warning, "the TLS handshake failed: {reason}",
-     "Compare the PEM files or certificates of both nodes, then their clocks and their -ssl_dist_optfile"},
+     "Compare the PEM files or certificates of both nodes, then their clocks"},
     {:not_a_node, :warning, "{endpoint} answers, but not like an Erlang node",
      "Find out which program listens there. It may have taken the port after the node stopped"},
     {:other_node, :warning, "the node at {endpoint} is {answered_as}",
@@ -166,23 +147,18 @@ defmodule NativeGossip.Diagnosis.Table do
      "If it already calls :net_kernel.allow/1, add this node there: a first call would shut out all others. " <>
        "Otherwise this node's OTP is too old for it"},
     {:cookie, :warning, "the nodes have different cookies",
-     "Give both nodes the same cookie, in which whitespace counts. #{@left_out}"},
+     "Give both nodes the same cookie, in which whitespace counts. #{left_out()}"},
     {:kept_apart, :warning,
      "`global` cuts connections because of {pair}: one of them keeps restarting, or they can't reach each other",
-     "Check whether one of them crashes. If one is a console or a tool, start it with --hidden. " <>
-       "Otherwise read the status of both. If it names no obstacle, check that neither has dist_auto_connect set, " <>
-       "then test the path with a doctor on both hosts (options answer and to). #{@overload}"},
+     "Read the status of both, and check whether one of them crashes. If one is a console or a tool, start it with --hidden"},
     {:disconnected, :warning,
      "this node keeps closing the connection, and `global` logged no reason",
-     "Look for calls to Node.disconnect/1, for example in another libcluster strategy. " <>
-       "If Logger hides warnings, it may still be `global`, as when a node keeps restarting"},
+     "Look for calls to Node.disconnect/1, for example in another libcluster strategy"},
     {:unstable, :warning, "it keeps ending",
-     "Check in its log whether the other node crashes or restarts. Otherwise check that all nodes have the same net_ticktime, " <>
-       "and correct only those that differ. Then look for firewalls that drop idle connections. " <>
-       @overload},
+     "Check in its log whether the other node crashes or restarts. Otherwise check that all nodes have the same net_ticktime, and correct only those that differ"},
     {:timed_out, :warning,
      "Erlang gave up after {timeout_ms}, although {endpoint} answers a probe",
-     "Check that the other node can connect back, then look for slow DNS lookups. #{@overload}"},
+     "Check that the other node can connect back. #{@overload}"},
     {:unknown, :warning,
      "the cause is unknown. The name, the address and the port {endpoint} are right",
      "Search the other node's log for \"Invalid challenge reply\" (the cookie) and \"disallowed node\""},
@@ -202,27 +178,25 @@ defmodule NativeGossip.Diagnosis.Table do
     {:not_connected, :warning, "unable to connect to {node}, although its heartbeats arrive",
      "If this lasts, NativeGossip.Doctor.run/0 looks for the cause. #{@overload}"},
     {:hears_nobody, :warning, "{node} doesn't hear any other node",
-     "Check its secret and its multicast_if. #{@firewall}. #{@shared_port}"},
+     "Check its firewall. #{tcp_first()}"},
     {:heard_by_nobody, :warning, "no other node hears {node}",
-     "Check its secret, its multicast_if, and what its firewall lets out. #{@firewall}"},
+     "Check its multicast_if, and what its firewall lets out. #{tcp_first()}"},
     {:one_way, :warning, "{node} doesn't hear {others}, although the other direction works",
-     "Check the receiver's firewall, then the switch (IGMP snooping). #{@firewall}. #{@shared_port}"},
+     "Check the receiver's firewall. #{tcp_first()}"},
     {:not_heard, :warning, "{node} doesn't hear {others}, although other nodes do",
-     "Check the receiver's firewall, then the switch (IGMP snooping). #{@firewall}. #{@shared_port}"},
+     "Check the receiver's firewall. #{tcp_first()}"},
     {:apart, :warning, "no heartbeats pass between {node} and {others}",
-     "Compare their options, then test the path with a doctor on both hosts (options answer and to). #{@shared_port}"},
+     "Compare their options, then test the path with a doctor on both hosts (options answer and to)"},
     {:lossy, :warning, "{missing} of {of} packets from {sender} were lost",
      "Look for a bad cable, a full queue or weak Wi-Fi"},
     {:multicast_lost, :warning, "{host} receives unicast, but not packets sent to {target}",
-     "#{@firewall}. Otherwise check the switch (IGMP snooping needs a querier), or use seeds"},
+     "Set the option seeds. If the network should forward multicast, check the switch (IGMP snooping needs a querier)"},
     {:unicast_lost, :warning, "{host} receives packets sent to {target}, but not unicast",
-     "If that host runs macOS or BSD, its nodes take the unicast from the doctor, so test again when none runs there. " <>
-       "Otherwise this only matters with seeds. #{@firewall}"},
+     "Nothing to do, since only seeds need unicast"},
     {:to_unanswered, :warning, "no doctor answers at {host}: {reason}",
-     "Run one there with answer: true (in Mix, --answer). If it is running, check the address. #{@firewall}"},
+     "Run one there with answer: true (in Mix, --answer). If one is running, check the firewalls. #{tcp_first()}"},
     {:fell_silent, :warning, "{node} is connected, but its heartbeats have stopped",
-     "Check that the node isn't frozen or cut off, that its strategy runs, and that its dirty IO schedulers aren't all blocked. " <>
-       "Then check the switch (IGMP snooping needs a querier). #{@firewall}"},
+     "Check that the node isn't frozen or cut off. If it answers, check the switch (IGMP snooping needs a querier)"},
     {:global_stuck, :warning,
      "`global` keeps waiting for {node}, so nodes lack each other's names, and a singleton may run twice",
      "#{@overload}. Otherwise look for a function that hangs while it resolves a name conflict, and restart its node"},
@@ -243,18 +217,15 @@ defmodule NativeGossip.Diagnosis.Table do
     {:gone, :info, "{others} went away{since}", "Nothing to do if that was planned"},
     {:config_unknown, :warning,
      "the doctor doesn't know the nodes' config, and can't judge them without it",
-     "Run NativeGossip.Doctor.run() on a node, as with `bin/my_app rpc`. With Mix, pass the options of the child: " <>
-       ~S|--child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'. For config :libcluster, try MIX_ENV=prod|},
+     "Run NativeGossip.Doctor.run() on a node, as with `bin/my_app rpc`. Or pass the options of the child, as in " <>
+       ~S|--child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'|},
     {:alone, :info, "no other node is heard",
-     "Check that another node runs with a name and the same port and multicast_addr. " <>
-       "Between subnets, in clouds and on Kubernetes, set the option seeds. " <>
-       "Then test the path with a doctor on both hosts (options answer and to)"}
+     "Check that another node runs, with a name and the same port. Between subnets, in clouds and on Kubernetes, set the option seeds"}
   ]
 
   @seeds [
     {:seeds, :warning, "can't reach {failing} of {of} seeds, including {some}: {text}",
-     "Check that nodes run there. If a seed has a port, it must not be a TCP port such as 4369, but the UDP port of the topology there. " <>
-       "#{@firewall}. For a seed with a port, open that UDP port instead. Docker only publishes a UDP port with /udp. Also check the routes"},
+     "Check that those hosts are up, then the routes and the firewalls. #{tcp_first()}"},
     {:seed_unresolved, :warning, "can't resolve the seed {name}: {reason}",
      "If it is a service, check that it lists running nodes. Otherwise check its spelling and the DNS"},
     {:seeds_cut, :warning,
@@ -263,8 +234,7 @@ defmodule NativeGossip.Diagnosis.Table do
   ]
 
   @options [
-    {:unknown_option, :warning, "the option {option} is unknown, and has no effect",
-     "Remove it. If it holds a topology, replace it with the options inside its config. #{@in_rounds}"},
+    {:unknown_option, :warning, "the option {option} is unknown, and has no effect", "Remove it"},
     {:repeated_option, :warning,
      "the option {option} is given more than once, and the first value counts",
      "Remove the others"},
@@ -280,7 +250,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:local_only, :warning,
      "there is no secret, so no nodes on other hosts or in other containers are found",
      "Give all nodes the same secret, and restart those on one host together. If the cluster will never leave this host, " <>
-       "multicast_if: \"127.0.0.1\" ends this warning, but without seeds it keeps other hosts out even with a secret"},
+       "multicast_if: \"127.0.0.1\" ends this warning, but keeps other hosts out even with a secret"},
     {:no_seeds, :info,
      "this node runs on Kubernetes without seeds, so it may only find the pods on its own host",
      "Set the option seeds to the name of a headless service"},
@@ -288,19 +258,19 @@ defmodule NativeGossip.Diagnosis.Table do
      "with {flag}, Erlang doesn't connect the nodes that only hear a common seed",
      "Unless the seeds lead to all hosts, list them all"},
     {:secret_nil, :warning, "secret is nil, so heartbeats are plain",
-     "Read it with System.fetch_env!/1, or remove the option if you want plain heartbeats. #{@in_rounds}"},
+     "Read it with System.fetch_env!/1, or remove the option if you want plain heartbeats. #{in_rounds()}"},
     {:secret_padded, :warning,
      "a secret starts or ends with whitespace, which counts as part of it",
-     "That is harmless if all nodes have the same. Trimming it changes the secret. #{@in_rounds}"},
+     "Check whether the other nodes have that whitespace too. If they don't, trim it here. " <>
+       "If they do, leave it, because trimming changes the secret and splits the cluster"},
     {:secret_several_lines, :warning, "a secret has several lines",
-     "Check that its variable or file doesn't contain other output of a command. #{@in_rounds}"},
+     "Check that its variable or file doesn't contain other output of a command. #{in_rounds()}"},
     {:secret_documented, :warning, "a secret comes from a published example",
-     "Generate one with `mix native_gossip.gen.secret`. #{@in_rounds}"},
+     "Generate one with `mix native_gossip.gen.secret`. #{in_rounds()}"},
     {:secret_short, :warning, "a secret is shorter than 16 bytes, so it can be guessed offline",
-     "Generate one with `mix native_gossip.gen.secret`. #{@in_rounds}"},
+     "Generate one with `mix native_gossip.gen.secret`. #{in_rounds()}"},
     {:cookie_weak, :warning, "the cookie looks generated by Erlang, which makes it easy to crack",
-     "Set your own cookie (`openssl rand -hex 32`) with --cookie or RELEASE_COOKIE, or set both a secret and authentication: :required. " <>
-       "Either can split a running cluster, so read the manual's page \"Operations\" first"}
+     "Pass your own cookie with --cookie, such as the output of `openssl rand -hex 32`. #{splits()}"}
   ]
 
   @type group :: :host | :packets | :connection | :network | :config | :options
@@ -327,33 +297,9 @@ defmodule NativeGossip.Diagnosis.Table do
   @spec seen(code :: atom) :: String.t()
   def seen(code), do: elem(row(code), 2)
 
-  @doc "What to do in general. `Advice` knows better for some facts."
+  @doc "What to do in general, with names in braces. `Advice` knows better for some facts and setups."
   @spec fix(code :: atom) :: String.t()
   def fix(code), do: elem(row(code), 3)
-
-  @doc "The cost of changing a setting that all nodes must share."
-  @spec splits() :: String.t()
-  def splits, do: @splits
-
-  @doc "A cause of missing heartbeats that only exists with seeds."
-  @spec shared_port() :: String.t()
-  def shared_port, do: @shared_port
-
-  @doc "How to let heartbeats in."
-  @spec firewall() :: String.t()
-  def firewall, do: @firewall
-
-  @doc "The port of the distribution is random by default."
-  @spec pin_ports() :: String.t()
-  def pin_ports, do: @pin_ports
-
-  @doc "What advice calls the port of heartbeats."
-  @spec udp_port() :: String.t()
-  def udp_port, do: @udp_port
-
-  @doc "The safe way to a new secret."
-  @spec in_rounds() :: String.t()
-  def in_rounds, do: @in_rounds
 
   defp row(code), do: List.keyfind!(rows(:all), code, 0)
 
@@ -361,9 +307,11 @@ defmodule NativeGossip.Diagnosis.Table do
   def markdown(group) do
     lines =
       for {code, level, seen, fix} <- rows(group) do
-        "| `#{code}` | #{level} | #{String.replace(seen, ~r/({\w+})+/, "`\\0`")} | #{fix} |\n"
+        "| `#{code}` | #{level} | #{quote_names(seen)} | #{quote_names(fix)} |\n"
       end
 
     "| code | level | what was seen | what to do |\n|---|---|---|---|\n#{lines}"
   end
+
+  defp quote_names(template), do: String.replace(template, ~r/({\w+})+/, "`\\0`")
 end

@@ -1,6 +1,6 @@
 defmodule NativeGossip.Diagnosis.Template do
   @moduledoc false
-  # Replaces each `{name}` in a finding's sentence with that fact. The name and the type of a fact decide its format.
+  # Replaces each `{name}` in a finding's sentences with that fact, or that part of the setup. The name and the type of a fact decide its format.
 
   alias NativeGossip.Output.Words
 
@@ -24,7 +24,12 @@ defmodule NativeGossip.Diagnosis.Template do
   defp format("family", family), do: if(family == :inet, do: "IPv4", else: "IPv6")
   defp format(key, reason) when key in ["reason", "said"], do: reason(reason)
   defp format(key, ms) when key in ["timeout_ms", "off_ms"], do: Words.span(ms)
-  defp format(key, term) when key in ["epmd_module", "other", "option"], do: inspect(term)
+
+  defp format(key, term) when key in ~w(epmd_module resolver other option suggestion),
+    do: inspect(term)
+
+  defp format("cluster", label), do: Words.label(label)
+  defp format("allow", patterns), do: Words.list(patterns, &inspect/1)
   defp format(key, list) when is_list(list), do: Words.list(list, &format(key, &1))
   defp format(_key, address) when is_tuple(address), do: Words.address(address)
   defp format(_key, %{} = interface), do: Words.interface(interface)

@@ -15,33 +15,39 @@ defmodule NativeGossip.Doctor.Findings do
   @doc "Returns the findings that keep nodes from meeting, and the notes that don't."
   @spec of(Examination.facts()) :: {findings :: [Finding.t()], notes :: [Finding.t()]}
   def of(facts) do
-    all =
+    observed =
       Enum.concat([
-        of_status(facts),
         of_interfaces(facts),
         of_twins(facts),
         of_name_forms(facts),
-        of_probes(facts),
         of_hidden_nodes(facts),
         of_exchange(facts)
       ])
 
+    own = for {code, details} <- observed, do: Finding.new(code, details, facts.setup)
+    all = of_status(facts) ++ of_probes(facts) ++ own
     alone? = alone?(facts)
-    all = if alone?, do: Rules.add_alone(all, facts.status, facts.options.seeds > 0), else: all
-    {_group, port} = facts.status.socket.target
-    all = Enum.map(all, &Finding.put_udp_port(&1, port))
+    all = if alone?, do: Rules.add_alone(all, facts.status, facts.setup), else: all
     {notes, findings} = all |> Finding.sort() |> Enum.split_with(&note?(&1, alone?))
 
     cond do
-      facts.disabled? -> {[disabled() | Enum.reject(findings, &(&1.code in @need_config))], notes}
-      facts.guessed? -> {without_guesses(findings), notes}
-      true -> {findings, notes}
+      facts.disabled? ->
+        {[disabled(facts.setup) | Enum.reject(findings, &(&1.code in @need_config))], notes}
+
+      facts.guessed? ->
+        {without_guesses(findings, facts.setup), notes}
+
+      true ->
+        {findings, notes}
     end
   end
 
-  defp disabled do
-    finding = Finding.new(:no_topology, node: node(), reason: Enabled.explanation())
-    %{finding | fix: "Remove that setting if this node should join a cluster"}
+  defp disabled(setup) do
+    Finding.new(
+      :no_topology,
+      [node: node(), reason: Enabled.explanation(), disabled?: true],
+      setup
+    )
   end
 
   # A doctor outside a node also hears the node on its own host. If it hears no other, that node is alone.
@@ -62,10 +68,10 @@ defmodule NativeGossip.Doctor.Findings do
 
   defp of_other_cluster?(_finding), do: false
 
-  defp without_guesses(findings) do
+  defp without_guesses(findings, setup) do
     case Enum.split_with(findings, &(&1.code in @need_config)) do
       {[], certain} -> certain
-      {_guesses, certain} -> certain ++ [Finding.new(:config_unknown)]
+      {_guesses, certain} -> certain ++ [Finding.new(:config_unknown, [], setup)]
     end
   end
 
@@ -105,7 +111,7 @@ defmodule NativeGossip.Doctor.Findings do
 
   defp of_interface(%{echo: {:unsent, posix}} = interface, target, _hears_other_hosts?) do
     details = [target: target, interface: interface, text: inspect(posix), posix: posix]
-    [Finding.new(:send_by, details)]
+    [{:send_by, details}]
   end
 
   # Not every system returns a broadcast to its sender, so a missing echo is harmless if other hosts are heard.
@@ -116,12 +122,12 @@ defmodule NativeGossip.Doctor.Findings do
     if broadcast? and hears_other_hosts? do
       []
     else
-      [Finding.new(:no_echo, group: group, interface: interface)]
+      [{:no_echo, group: group, interface: interface}]
     end
   end
 
   defp of_interface(%{multicast?: false} = interface, _target, false = _hears_other_hosts?) do
-    [Finding.new(:no_multicast, interface: interface)]
+    [{:no_multicast, interface: interface}]
   end
 
   defp of_interface(_interface, _target, _hears_other_hosts?), do: []
@@ -132,7 +138,7 @@ defmodule NativeGossip.Doctor.Findings do
   # peers instead of the status.
   defp of_twins(facts) do
     for peer <- facts.nodes, peer.shared_ms != nil and peer.shared_ms <= 1_000 * facts.seconds do
-      Finding.new(:name_shared, node: peer.name)
+      {:name_shared, node: peer.name}
     end
   end
 
@@ -142,7 +148,7 @@ defmodule NativeGossip.Doctor.Findings do
     if long == [] or short == [] do
       []
     else
-      [Finding.new(:name_forms, long: long, short: short)]
+      [{:name_forms, long: long, short: short}]
     end
   end
 
@@ -153,7 +159,7 @@ defmodule NativeGossip.Doctor.Findings do
 
     facts.probes
     |> Enum.reject(&(&1.cause in harmless))
-    |> Enum.flat_map(&Rules.of_probe(&1, facts.failing))
+    |> Enum.flat_map(&Rules.of_probe(&1, facts.failing, facts.setup))
   end
 
   # A VM without a name doesn't know the nodes' flags. They may all use TLS, or all run without epmd, so these causes prove
@@ -172,7 +178,7 @@ defmodule NativeGossip.Doctor.Findings do
 
   defp of_hidden_nodes(facts) do
     for %{facts: %{published?: false}, node: node} <- facts.probes do
-      Finding.new(:hidden, node: Atom.to_string(node))
+      {:hidden, node: Atom.to_string(node)}
     end
   end
 
@@ -181,21 +187,21 @@ defmodule NativeGossip.Doctor.Findings do
   defp of_exchange(%{to: nil}), do: []
 
   defp of_exchange(%{to: %{address: nil, sent: {:error, posix}} = to}) do
-    [Finding.new(:to_unanswered, host: to.host, reason: posix, posix: posix)]
+    [{:to_unanswered, host: to.host, reason: posix, posix: posix}]
   end
 
   defp of_exchange(%{to: %{sent: {:error, posix}} = to}) do
-    [Finding.new(:send_to, target: to.address, text: inspect(posix), posix: posix)]
+    [{:send_to, target: to.address, text: inspect(posix), posix: posix}]
   end
 
   defp of_exchange(%{to: to, status: status}) do
     details = [host: to.host, target: status.socket.target, reason: :timeout]
 
     cond do
-      to.arrived == [] -> [Finding.new(:to_unanswered, details)]
-      to.arrived == [:unicast] -> [Finding.new(:multicast_lost, details)]
-      to.arrived == [:multicast] -> [Finding.new(:unicast_lost, details)]
-      Thresholds.lossy?(to) -> [Finding.new(:lossy, Thresholds.loss_facts(to, to.host))]
+      to.arrived == [] -> [{:to_unanswered, details}]
+      to.arrived == [:unicast] -> [{:multicast_lost, details}]
+      to.arrived == [:multicast] -> [{:unicast_lost, details}]
+      Thresholds.lossy?(to) -> [{:lossy, Thresholds.loss_facts(to, to.host)}]
       true -> []
     end
   end

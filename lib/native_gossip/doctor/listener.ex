@@ -48,9 +48,7 @@ defmodule NativeGossip.Doctor.Listener do
     if now() < deadline do
       listen(listener, deadline)
     else
-      # This loop sends nothing to the seeds, so it can't rely on them.
-      options = %{plan.options | seeds: []}
-      native |> Snapshot.read(:peers) |> Snapshot.new(plan.topology, options, plan.warnings)
+      native |> Snapshot.read(:peers) |> Snapshot.new(plan.topology, plan.options, plan.warnings)
     end
   end
 

@@ -72,6 +72,7 @@ defmodule NativeGossip.Doctor.Text do
   end
 
   defp verdict(findings, _facts) do
-    [:red, count(length(findings), "finding"), ":", :reset, Enum.map(findings, &"\n- #{&1}")]
+    lines = Enum.map(findings, &"\n- #{&1}")
+    [:red, count(length(findings), "finding"), ":", :reset, lines, "\nSee #{Finding.manual()}."]
   end
 end

@@ -55,6 +55,17 @@ defmodule NativeGossip.Options.Address do
   @spec loopback?(:inet.ip_address()) :: boolean
   def loopback?(address), do: elem(address, 0) == 127 or address == {0, 0, 0, 0, 0, 0, 0, 1}
 
+  @doc "Whether an entry of the option `multicast_if` is the loopback."
+  @spec loopback_interface?(term) :: boolean
+  def loopback_interface?(name) when name in ["lo", "lo0"], do: true
+
+  def loopback_interface?(interface) do
+    case parse(interface) do
+      {:ok, address} -> loopback?(address)
+      :error -> false
+    end
+  end
+
   @doc "Whether a node name, such as `a@localhost`, leads to the host on which it is dialled."
   @spec loopback_name?(node | nil) :: boolean
   def loopback_name?(node) do
@@ -78,6 +89,12 @@ defmodule NativeGossip.Options.Address do
   @spec local?(:inet.ip_address()) :: boolean
   def local?(address) do
     loopback?(address) or Enum.any?(interfaces(family(address)), &(&1.address == address))
+  end
+
+  @doc "Whether an interface that is up has this address."
+  @spec usable?(:inet.ip_address()) :: boolean
+  def usable?(address) do
+    Enum.any?(interfaces(family(address)), &(&1.address == address and :up in &1.flags))
   end
 
   @doc "Whether an IPv4 address is in a subnet of this host."

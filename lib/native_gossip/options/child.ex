@@ -71,16 +71,7 @@ defmodule NativeGossip.Options.Child do
 
   defp only_loopback?(given) do
     interfaces = List.wrap(Schema.peek(given, :multicast_if))
-    interfaces != [] and Enum.all?(interfaces, &loopback?/1)
-  end
-
-  defp loopback?(name) when name in ["lo", "lo0"], do: true
-
-  defp loopback?(interface) do
-    case Address.parse(interface) do
-      {:ok, address} -> Address.loopback?(address)
-      :error -> false
-    end
+    interfaces != [] and Enum.all?(interfaces, &Address.loopback_interface?/1)
   end
 
   ## With a secret

@@ -20,12 +20,19 @@ defmodule NativeGossip.Options.Keys do
   def warnings(config, known) do
     unknown =
       for {key, option} <- unknown(config, known) do
-        %{warning: :unknown_option, option: key, suggestion: option}
+        %{
+          warning: :unknown_option,
+          option: key,
+          suggestion: option,
+          holds_options: options?(config[key])
+        }
       end
 
     repeated = Enum.filter(known, &(length(Keyword.get_values(config, &1)) > 1))
     unknown ++ Enum.map(repeated, &%{warning: :repeated_option, option: &1})
   end
+
+  defp options?(value), do: value != [] and Keyword.keyword?(value)
 
   defp unknown(config, known) do
     for key <- Enum.uniq(Keyword.keys(config)) -- known, do: {key, closest(key, known)}

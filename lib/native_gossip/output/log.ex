@@ -47,6 +47,16 @@ defmodule NativeGossip.Output.Log do
     "received heartbeat from #{printable(node)}#{on(interface)}"
   end
 
+  def news(:peer_disconnected, %{node: node, reason: reason, lost_address: address})
+      when reason not in [:left, :new_address] do
+    "disconnected from #{node_name(node)}: #{@disconnected[reason]}, and this host has lost the connection's address #{address(address)}"
+  end
+
+  def news(:peer_disconnected, %{node: node, heartbeats_arrive: true, address: address}) do
+    "disconnected from #{node_name(node)}: ticks timed out, although its heartbeats arrive. " <>
+      "They come from another address, so check the path to #{address(address)}"
+  end
+
   def news(:peer_disconnected, %{node: node, reason: :net_tick_timeout, heartbeats_arrive: true}) do
     "disconnected from #{node_name(node)}: ticks timed out, although its heartbeats arrive. " <>
       "Unless a node was frozen, the path may drop large packets: compare the MTUs along it"

@@ -76,13 +76,22 @@ defmodule NativeGossip.Topology.Event do
     packets_refused: [:alone, :heartbeat_form, :cluster, :allow, :excludes_self],
     peer_connected: [:address],
     peer_unreachable: [:probing],
-    peer_disconnected: [:heartbeats_arrive],
+    peer_disconnected: [:heartbeats_arrive, :address, :lost_address],
     global_repaired: [:lock],
     global_stuck: [:silent],
     seed_unresolved: [:expected],
     cluster_awaited: [:heard, :on_timeout, :names_missing],
     node_unnamed: [:expected],
-    option_warning: [:address, :expected, :flag, :group, :other, :option, :suggestion]
+    option_warning: [
+      :address,
+      :expected,
+      :flag,
+      :group,
+      :other,
+      :option,
+      :suggestion,
+      :holds_options
+    ]
   ]
 
   # All other fields are metadata.

@@ -46,7 +46,7 @@ defmodule NativeGossip.Topology.Reporter do
   def init(entry) do
     Entry.put_process(entry, :reporter, self())
     Process.send_after(self(), {__MODULE__, :started}, @start_ms)
-    {:ok, %{entry: entry, held: []}}
+    {:ok, %{entry: entry, held: [], ends: %{}}}
   end
 
   # `held` is nil once the start is over. The core's backoff limits how many there are.
@@ -57,6 +57,20 @@ defmodule NativeGossip.Topology.Reporter do
       )
       when held != nil and cause in @held_causes do
     {:noreply, %{state | held: held ++ [fields]}}
+  end
+
+  # The addresses of a connection can't be looked up once it has ended, so `ends` keeps them.
+  def handle_cast({:peer_connected, %{node: name} = fields}, %{entry: entry} = state) do
+    remote = if address = unheard_address(entry, name), do: %{address: address}, else: %{}
+    emit({:peer_connected, Map.merge(fields, remote)}, entry)
+    {:noreply, put_in(state.ends[name], {own_address(name), remote})}
+  end
+
+  def handle_cast({:peer_disconnected, fields}, state) do
+    {{own, remote}, ends} = Map.pop(state.ends, fields.node, {nil, %{}})
+    lost = if own == nil or Address.usable?(own), do: %{}, else: %{lost_address: own}
+    emit({:peer_disconnected, fields |> Map.merge(remote) |> Map.merge(lost)}, state.entry)
+    {:noreply, %{state | ends: ends}}
   end
 
   def handle_cast(event, state) do
@@ -94,17 +108,13 @@ defmodule NativeGossip.Topology.Reporter do
     [{:peer_unreachable, Map.put(fields, :probing, probing?)}]
   end
 
-  defp expand({:peer_connected, fields}, entry) do
-    case unheard_address(entry, fields.node) do
-      nil -> [{:peer_connected, fields}]
-      address -> [{:peer_connected, Map.put(fields, :address, address)}]
-    end
-  end
-
   defp expand({:peer_disconnected, %{reason: :net_tick_timeout} = fields}, entry) do
     arrive? = fields.heard_ms <= entry.options.heartbeat_interval + @heartbeat_delay
-    fields = %{node: fields.node, reason: fields.reason, heartbeats_arrive: arrive?}
-    [{:peer_disconnected, fields}]
+
+    [
+      {:peer_disconnected,
+       fields |> Map.delete(:heard_ms) |> Map.put(:heartbeats_arrive, arrive?)}
+    ]
   end
 
   defp expand({:peer_disconnected, fields}, _entry) do
@@ -112,10 +122,17 @@ defmodule NativeGossip.Topology.Reporter do
   end
 
   defp expand({:fault_raised, fault}, %{options: options}) do
+    # The field `udp_port` is for the user's own handlers.
     [Event.fault(Map.put(fault, :udp_port, options.port), options.seeds != [])]
   end
 
   defp expand(event, _entry), do: [event]
+
+  # Nil if the interfaces don't list it, as in a sandbox. Its loss couldn't be noticed then.
+  defp own_address(name) do
+    address = Distribution.local_address(String.to_existing_atom(name))
+    if address != nil and Address.usable?(address), do: address
+  end
 
   # The connection's remote address, if no heartbeats come from it. The peer's name may resolve to another network than
   # the one that its heartbeats use, and the log should show that. It doesn't matter for an address of this host.

@@ -43,7 +43,9 @@ defmodule NativeGossip.Topology.SeedList do
     end)
   end
 
-  defp resolve(name, family, resolver) do
+  @doc "The addresses of a host in this family. The error is `:other_family` if it only has others."
+  @spec resolve(String.t(), Address.family(), (charlist, Address.family() -> term)) :: answer
+  def resolve(name, family, resolver) do
     case addresses(name, family, resolver) do
       {:error, :nxdomain} -> {:error, why_unknown(name, family, resolver)}
       answer -> answer

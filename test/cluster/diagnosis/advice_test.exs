@@ -21,7 +21,79 @@ defmodule NativeGossip.Cluster.Diagnosis.AdviceTest do
 
   test "an IPv6 host lacks an IPv6 group", %{network: network} do
     beam = network |> Lan.host(1, family: :inet6) |> Lan.room() |> Lan.child()
-    assert await_fix(beam, :loopback_only) =~ "Set an IPv6 group"
+    assert await_fix(beam, :loopback_only) =~ "set an IPv6 group"
+  end
+
+  test "a node that connects over IPv6 lacks an IPv6 group, although it has an IPv4 address", %{
+    network: network
+  } do
+    host = Lan.host(network, 1, family: :inet6)
+    Namespace.ip(host.enter, ["address add 172.31.1.1/30 dev eth0"])
+    beam = host |> Lan.room() |> Lan.child()
+    assert await_fix(beam, :alone) =~ "IPv6 group"
+
+    report = Lan.doctor(beam, to: "fd00:77::2")
+
+    assert [:to_unanswered] ==
+             for(%{fix: fix, code: code} <- report.findings, fix =~ "IPv6 group", do: code)
+
+    refute "#{report}" =~ "name server"
+  end
+
+  test "log, status and doctor advise resolve, and no secret, to a topology that has one", %{
+    network: network
+  } do
+    [one, _other] = beams = Enum.map(1..2, &Lan.room(Lan.host(network, &1)))
+    Enum.each(beams, &Lan.join(&1, secret: "the secret of this test"))
+    fix = await_fix(one, :name_unresolved)
+    assert fix =~ "Set resolve: true"
+    refute fix =~ "secret"
+    Await.until("it is logged", fn -> "#{Lan.lines(one)}" end, &(&1 =~ fix))
+    Await.until("the doctor says it", fn -> "#{Lan.doctor(one)}" end, &(&1 =~ fix))
+  end
+
+  for {flag, name, advice} <- [
+        {"-name", "app@127.0.0.1", "host's address"},
+        {"-name", "app@localhost", "host's address"},
+        {"-sname", "app@localhost", "host's name"}
+      ] do
+    test "hosts that share #{flag} #{name} are advised their #{advice}", %{network: network} do
+      [one, _other] =
+        for number <- 1..2 do
+          network
+          |> Lan.host(number)
+          |> Lan.beam(name: nil, args: [unquote(flag), unquote(name)])
+          |> Lan.child()
+        end
+
+      assert await_fix(one, :twin) =~ unquote(advice)
+    end
+  end
+
+  test "a connection whose own address is gone isn't blamed on the MTUs", %{network: network} do
+    [here, _there] = hosts = Enum.map(1..2, &Lan.host(network, &1, lans: [0, 1]))
+
+    [one, other] =
+      for host <- hosts do
+        vpn = %{host | address: "10.78.0.#{host.number}"}
+
+        vpn
+        |> Lan.beam(args: ~w(-kernel net_ticktime 4))
+        |> Lan.child(multicast_if: "eth0", heartbeat_interval: 200)
+      end
+
+    ending = &Enum.find(Lan.lines(&1), fn line -> line =~ "disconnected from" end)
+
+    for beam <- [one, other],
+        do:
+          Await.until("it is connected", fn -> "#{Lan.lines(beam)}" end, &(&1 =~ "connected to"))
+
+    Namespace.ip(here.enter, ["address flush dev eth1"])
+
+    assert Await.until("it is logged", fn -> ending.(one) end, & &1) =~
+             "has lost the connection's address 10.78.0.1"
+
+    refute Await.until("it is logged", fn -> ending.(other) end, & &1) =~ "MTU"
   end
 
   test "IPv6 hosts lack -proto_dist", %{network: network} do
@@ -51,7 +123,7 @@ defmodule NativeGossip.Cluster.Diagnosis.AdviceTest do
 
   test "IPv4 hosts have -proto_dist inet6_tcp", %{network: network} do
     [one, _other] = pair(Enum.map(1..2, &Lan.host(network, &1)), :inet6, [])
-    assert await_fix(one, :family) =~ "without -proto_dist inet6_tcp"
+    assert await_fix(one, :family) =~ "with -proto_dist inet_tcp"
   end
 
   test "a peer on this link is heard, but gets no broadcasts and so no ARP", %{network: network} do

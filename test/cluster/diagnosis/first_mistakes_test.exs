@@ -4,7 +4,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Namespace}
   alias NativeGossip.Dev.Network.Filter
-  alias NativeGossip.Test.{Global, Manual}
+  alias NativeGossip.Test.{Global, Manual, Topology}
 
   defp start(host, options) do
     host |> Lan.room() |> Lan.child([heartbeat_interval: 300] ++ options)
@@ -45,7 +45,8 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
     end
 
     new = join.()
-    assert await_finding(new, :warning, :no_echo) =~ ~r/pin.*TCP.*first.*UDP port 4000/
+    assert await_finding(new, :warning, :no_echo) =~ ~r/TCP.*first.*UDP port 4000/
+    assert "#{Lan.doctor(Lan.beam(walled, name: nil), config: [port: 4000])}" =~ "UDP port 4000"
 
     for [_, rule] <- Regex.scan(~r/^# nft (.*)$/m, File.read!("docs/operations.md")) do
       Namespace.run(walled.enter, ["nft", String.replace(rule, "45892", "4000")])
@@ -77,6 +78,45 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
     assert await_finding(picky, :info, :filtered) =~ ~s("*@room2")
 
     Global.await_sync(Enum.map([mistaken, picky], &reconfigure(&1, allow: ~s("app@*"))))
+  end
+
+  test "nodes that only allow a hub don't warn, and the map lists a stranger once", %{
+    network: network
+  } do
+    [stranger, hub | spokes] = Lan.beams(network, 1..4)
+    Lan.join(stranger, allow: "nobody@*", heartbeat_interval: 10)
+
+    # The hub has three seconds to be heard, so it is ready, but silent.
+    Lan.join(hub, allow: ["n2@*", "n3@*", "n4@*"])
+    strategy = Beam.call(hub, Inside, :strategy, [:lan])
+    loop = Beam.call(hub, Topology, :part, [strategy, NativeGossip.Topology.Loop])
+    :ok = Beam.call(hub, :sys, :suspend, [loop, :infinity])
+    [first, second] = spokes
+    Lan.join(first, allow: "n2@*")
+    Await.until("it hears the stranger", fn -> Lan.counters(first) end, &(&1.filtered > 0))
+    :ok = Beam.call(hub, :sys, :resume, [loop])
+
+    refute await_finding(first, :info, :filtered) =~ "own name"
+    assert Lan.lines(first, :warning) == []
+
+    Lan.join(second, allow: "n2@*")
+    Global.await_sync([hub | spokes])
+
+    seen_by = fn ->
+      for %{code: :filtered, seen_by: nodes} <-
+            Beam.call(hub, NativeGossip, :map, [:lan]).findings,
+          do: nodes
+    end
+
+    Await.until("both report it together", seen_by, &(["n3@10.77.0.3", "n4@10.77.0.4"] in &1))
+  end
+
+  test "allow doesn't warn about the name of a node that has none", %{network: network} do
+    Lan.join(Lan.beam(Lan.host(network, 1)), [])
+    unnamed = Lan.beam(Lan.host(network, 2), name: nil)
+    Lan.join(unnamed, allow: "app@*")
+    filtered = fn -> Enum.find(Lan.status(unnamed).findings, &(&1.code == :filtered)) end
+    assert Await.until("it is found", filtered, & &1).level == :info
   end
 
   test "the quotes of a label count, and can be seen", %{network: network} do

@@ -92,12 +92,12 @@ defmodule NativeGossip.Options.TextValuesTest do
   test "options on the wrong level are to be moved, and aren't shown" do
     for {key, advice} <- [
           config: "up one level",
-          topologies: "Replace it with the options",
+          topologies: "replace it with the options",
           lan: "If it holds a topology"
         ] do
       assert [warning] = warnings([{key, @secret}])
       assert warning =~ advice
-      assert warning =~ "without a split"
+      assert warning =~ "splits a running cluster"
       refute warning =~ @secret[:secret]
     end
   end

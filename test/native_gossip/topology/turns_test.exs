@@ -73,7 +73,7 @@ defmodule NativeGossip.Topology.TurnsTest do
   end
 
   test "silent peers are explained with blocked schedulers too" do
-    assert NativeGossip.Finding.new(:fell_silent, node: "b@h").fix =~ "dirty IO schedulers"
+    assert File.read!("docs/findings.md") =~ ~r/`fell_silent`.*dirty IO schedulers/
 
     fields = %{
       group: {233, 252, 1, 32},

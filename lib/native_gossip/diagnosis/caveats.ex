@@ -1,0 +1,26 @@
+defmodule NativeGossip.Diagnosis.Caveats do
+  @moduledoc false
+  # Users follow advice node by node, in a cluster that runs. So a risky action comes with the safe way, or its cost.
+
+  @spec splits() :: String.t()
+  def splits, do: "A rolling change of this splits a running cluster"
+
+  @spec may_split() :: String.t()
+  def may_split,
+    do: "If they include a secret, a label or a port, a rolling change splits a running cluster"
+
+  @spec in_rounds() :: String.t()
+  def in_rounds,
+    do:
+      ~S|A new secret splits a running cluster, unless you take the rounds in the manual's page "Operations"|
+
+  @doc "Both ends report a mismatch, so the node that is wrong reports it about each healthy one."
+  @spec left_out() :: String.t()
+  def left_out, do: "Only change the node that is left out"
+
+  @doc "A node that is heard but can't be dialled makes `global` cut others."
+  @spec tcp_first() :: String.t()
+  def tcp_first do
+    ~S|Open the TCP ports of epmd and the distribution first, then UDP port {udp_port} (see "Prepare the network" in the manual)|
+  end
+end

@@ -1,0 +1,120 @@
+defmodule NativeGossip.Topology.Setup do
+  @moduledoc false
+  # How a node is set up: all that advice depends on besides the facts of its finding. The defaults describe a node that
+  # nothing is known about.
+
+  alias NativeGossip.Options
+  alias NativeGossip.Options.{Address, Release}
+  alias NativeGossip.Topology.{Directory, Distribution, Entry}
+
+  defstruct udp_port: 45_892,
+            group_family: :inet,
+            broadcast?: false,
+            loopback_only?: false,
+            seeds?: false,
+            secret?: false,
+            required?: false,
+            resolve?: false,
+            cluster: nil,
+            allow: [],
+            own_name: nil,
+            name_kind: nil,
+            loopback_name?: false,
+            dist_family: :inet,
+            transport: :tcp,
+            ports_pinned?: false,
+            os: :linux,
+            started_by: :mix
+
+  @typedoc """
+    * `group_family`, `dist_family`: the IP family of heartbeats, and that of the distribution
+    * `required?`: whether `authentication` is `:required`
+    * `loopback_name?`: whether the node's name leads to the host on which it is dialled, as `a@localhost` does
+    * `ports_pinned?`: whether the distribution's TCP port stays within a range
+  """
+  @type t :: %__MODULE__{
+          udp_port: :inet.port_number(),
+          group_family: Address.family(),
+          broadcast?: boolean,
+          loopback_only?: boolean,
+          seeds?: boolean,
+          secret?: boolean,
+          required?: boolean,
+          resolve?: boolean,
+          cluster: String.t() | nil,
+          allow: [String.t()],
+          own_name: node | nil,
+          name_kind: :short | :long | nil,
+          loopback_name?: boolean,
+          dist_family: Address.family(),
+          transport: :tcp | :tls,
+          ports_pinned?: boolean,
+          os: atom,
+          started_by: :mix | :release | :eval
+        }
+
+  @doc "The setup of this VM with these options. They needn't include the secret, which the form of heartbeats shows."
+  @spec new(options :: map, Options.heartbeat_form()) :: t
+  def new(options, heartbeat_form) do
+    %{
+      of_vm()
+      | udp_port: options.port,
+        group_family: Address.family(options.multicast_addr),
+        broadcast?: options.broadcast_only,
+        loopback_only?: loopback_only?(options),
+        seeds?: options.seeds != [],
+        secret?: heartbeat_form != :plain,
+        required?: options.authentication == :required,
+        resolve?: options.resolve,
+        cluster: options.cluster,
+        allow: options.allow
+    }
+  end
+
+  @doc "The setup of a running topology. Without one of that name, it only describes this VM."
+  @spec of_topology(term) :: t
+  def of_topology(name), do: of_entry(Enum.find(Directory.all(), &(&1.topology == name)))
+
+  @doc "For what belongs to no topology, such as a probe. The first one that runs stands for all."
+  @spec of_node() :: t
+  def of_node, do: of_entry(List.first(Directory.all()))
+
+  defp of_entry(nil), do: of_vm()
+  defp of_entry(%Entry{} = entry), do: new(entry.options, entry.heartbeat_form)
+
+  defp of_vm do
+    name = if Node.alive?(), do: node()
+    {family, transport} = Distribution.carrier()
+
+    %__MODULE__{
+      own_name: name,
+      name_kind: name && name_kind(name),
+      loopback_name?: Address.loopback_name?(name),
+      dist_family: family,
+      transport: if(transport == :tls, do: :tls, else: :tcp),
+      ports_pinned?: Application.get_env(:kernel, :inet_dist_listen_min) != nil,
+      os: elem(:os.type(), 1),
+      started_by: started_by()
+    }
+  end
+
+  # net_kernel knows for sure, but may be busy. A long name can lack a dot, as in `--name a@localhost`.
+  defp name_kind(name) do
+    flag? = match?({:ok, _name}, Distribution.flags()[:name])
+    if flag? or String.contains?("#{name}", [".", ":"]), do: :long, else: :short
+  end
+
+  defp started_by do
+    cond do
+      Release.eval?() -> :eval
+      Release.running?() -> :release
+      true -> :mix
+    end
+  end
+
+  defp loopback_only?(%{multicast_if: [_ | _] = interfaces, seeds: [], broadcast_only: false}) do
+    Enum.all?(interfaces, &Address.loopback_interface?/1)
+  end
+
+  defp loopback_only?(_options), do: false
+end

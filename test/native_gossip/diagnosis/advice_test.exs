@@ -1,0 +1,222 @@
+defmodule NativeGossip.Diagnosis.AdviceTest do
+  @moduledoc "Advice is short, fits the node's setup, and keeps the caveat of a risky action."
+  use ExUnit.Case, async: true
+
+  alias NativeGossip.{Finding, Options}
+  alias NativeGossip.Diagnosis.{Advice, Table}
+  alias NativeGossip.Options.Child
+  alias NativeGossip.Topology.Setup
+
+  @secret "the secret of this test"
+
+  @facts %{host: "garage", name: "app", heard_from: {10, 0, 0, 6}, option: :colour}
+
+  defp setup_of(config) do
+    options = Options.validate!(config, :lan)
+    %{Setup.new(options, Options.heartbeat_form(options)) | os: :linux, own_name: :app@kitchen}
+  end
+
+  defp child(options), do: setup_of(elem(Child.topology(options), 1)[:config])
+
+  defp setups do
+    for setup <- [
+          setup_of([]),
+          setup_of(secret: @secret),
+          setup_of(seeds: "10.0.0.6", port: 4000),
+          setup_of(multicast_addr: "10.0.0.255"),
+          child(secret: nil),
+          child(secret: @secret),
+          child(secret: @secret, seeds: "10.0.0.6", port: 4000)
+        ],
+        vm <- [
+          [name_kind: :short],
+          [name_kind: :long, started_by: :release, ports_pinned?: true],
+          [dist_family: :inet6, transport: :tls],
+          [os: :nt]
+        ],
+        do: struct!(setup, vm)
+  end
+
+  # The facts that lead to each row of the advice. The setups meet its other conditions.
+  defp variants do
+    for conditions <- [[] | Advice.conditions()], uniq: true do
+      for {key, wanted} <- conditions, not is_map_key(%Setup{}, key) do
+        {if(key == :error, do: :posix, else: key), example(wanted)}
+      end
+    end
+  end
+
+  defp example({:not, _unwanted}), do: :other
+  defp example([first | _]), do: first
+  defp example(wanted), do: wanted
+
+  defp fix(code, facts, setup), do: Advice.fix(code, Enum.into(facts, @facts), setup)
+
+  setup_all do
+    all =
+      for setup <- setups(), code <- Table.codes(:all), facts <- variants(), uniq: true do
+        {setup, code, fix(code, facts, setup)}
+      end
+
+    %{all: all}
+  end
+
+  # `no_seeds` only exists without seeds.
+  test "no advice asks for a secret, seeds or resolve that the setup has", %{all: all} do
+    asks = [
+      secret?: ~r/(give all nodes|set|add) (a|the option) secret|give this node the same one/i,
+      seeds?: ~r/(set|use|in) (the option )?seeds|with seeds|mean :seeds/i,
+      resolve?: ~r/resolve: true|mean :resolve/
+    ]
+
+    for {has, asking} <- asks do
+      {with, without} =
+        all
+        |> Enum.filter(fn {_setup, code, fix} -> code != :no_seeds and fix =~ asking end)
+        |> Enum.split_with(fn {setup, _code, _fix} -> Map.fetch!(setup, has) end)
+
+      assert without != []
+      assert Enum.uniq(for {_setup, code, fix} <- with, do: {code, fix}) == []
+    end
+  end
+
+  test "no advice speaks of what the setup rules out", %{all: all} do
+    for {setup, code, fix} <- all do
+      if setup.transport == :tls, do: refute(fix =~ ~r/inet6?_tcp/)
+      if setup.ports_pinned?, do: refute(fix =~ "inet_dist_listen_min")
+      if setup.started_by == :release, do: refute(fix =~ "_build/dev")
+      if setup.os != :nt, do: refute(fix =~ "Windows")
+
+      if setup.loopback_only? and code in [:alone, :no_echo, :fell_silent],
+        do: refute(fix =~ "firewall")
+    end
+  end
+
+  # Older nodes cut a text in the map at 600 characters.
+  test "advice has three sentences at most", %{all: all} do
+    for fix <- Enum.uniq(Enum.map(all, &elem(&1, 2))) do
+      assert length(String.split(fix, ~r/[.?] /)) <= 3, fix
+      assert String.length(fix) <= 300, fix
+      refute fix =~ ~r/{\w+}|  |\.$/
+    end
+  end
+
+  test "advice that changes a shared setting names the safe way or the cost", %{all: all} do
+    changes =
+      ~r/start (all nodes|them) with|gen\.secret|trim|all nodes a secret|own cookie|set RELEASE_COOKIE|set an IPv6 group/i
+
+    risky = for {_setup, _code, fix} <- all, fix =~ changes, uniq: true, do: fix
+    assert risky != []
+    assert Enum.reject(risky, &(&1 =~ "split")) == []
+  end
+
+  test "advice that opens the UDP port names the TCP ports first, and the real port", %{all: all} do
+    opening = for {setup, code, fix} <- all, fix =~ ~r/open.*UDP/i, do: {setup, code, fix}
+    assert [:no_echo, :hears_nobody, :alone, :seeds] -- Enum.map(opening, &elem(&1, 1)) == []
+
+    for {setup, _code, fix} <- opening,
+        do: assert(fix =~ ~r/TCP.* first, then UDP port #{setup.udp_port}/)
+  end
+
+  test "where two nodes differ, the advice says which one to change", %{all: all} do
+    codes = ~w(undecryptable signature cluster cookie name_form name_forms tls_here tls_there)a
+
+    for {_setup, code, fix} <- all,
+        code in codes,
+        do: assert(fix =~ "Only change the node that is left out")
+  end
+
+  test "the advice for a stray key is to remove it" do
+    setup = setup_of(secret: @secret)
+
+    for config <- [[cookie: :other], [colour: :blue], [gossip_secret: "x"]] do
+      config = [secret: @secret] ++ config
+      [{:option_warning, facts}] = Options.Rules.warnings(Options.validate!(config, :lan), config)
+      assert fix(:unknown_option, facts, setup) =~ ~r/^Remove it/
+      refute fix(:unknown_option, facts, setup) =~ ~r/topology|rounds|split/
+    end
+  end
+
+  test "a topology that is pasted into the child is to be unpacked, at a cost" do
+    config = [lan: [strategy: NativeGossip.Strategy, config: [secret: @secret]]]
+    [{:option_warning, facts}] = Options.Rules.warnings(Options.validate!(config, :lan), config)
+    assert fix(:unknown_option, facts, %Setup{}) =~ ~r/inside its config.*split/
+  end
+
+  test "a new name is of the kind that the node has" do
+    for {code, facts} <- [twin: [], name_loopback: [fixed_host?: true, heard?: true]] do
+      advice = &fix(code, facts, %Setup{loopback_name?: true, name_kind: &1})
+      assert advice.(:long) =~ ~r/RELEASE_NODE=app@10\.0\.0\.\d/
+      refute advice.(:long) =~ "host's name"
+      assert advice.(:short) =~ "host's name"
+      refute advice.(:short) =~ "address"
+    end
+  end
+
+  test "whitespace in a secret is first compared with the other nodes" do
+    assert fix(:secret_padded, [], %Setup{}) =~
+             ~r/^Check whether the other nodes have that whitespace too/
+  end
+
+  test "the loopback is only advised outside development, and with its cost" do
+    advice = &fix(:local_only, [expected: &1], child(secret: nil))
+    refute advice.(true) =~ "multicast_if"
+    assert advice.(false) =~ ~r/multicast_if.*keeps other hosts out/
+  end
+
+  test "macOS and Windows get their own advice" do
+    for {os, code, error, advice} <- [
+          {:darwin, :send_by, [code: 65], "Local Network"},
+          {:darwin, :send_to, [posix: :ehostunreach], "Local Network"},
+          {:nt, :socket, [code: 10_013], "Cluster.Strategy.Gossip"},
+          {:nt, :socket, [code: 10_048], "Cluster.Strategy.Gossip"},
+          {:nt, :alone, [], "Windows firewall"}
+        ] do
+      assert fix(code, error, %Setup{os: os}) =~ advice
+      refute fix(code, error, %Setup{os: :linux}) =~ advice
+    end
+  end
+
+  test "a seed's own port is the one to open" do
+    fault = %{
+      fault: :seeds,
+      failing: 1,
+      of: 1,
+      some: [{{10, 0, 0, 6}, 4001}],
+      code: 113,
+      text: "no"
+    }
+
+    assert NativeGossip.Events.sentence(:fault_raised, fault) =~ "UDP port 4001"
+  end
+
+  test "the manual's rarer checks stand under real codes, each once" do
+    codes =
+      for [_, cell] <- Regex.scan(~r/^\| (`[^|]+`) \|/m, File.read!("docs/findings.md")),
+          [_, code] <- Regex.scan(~r/`(\w+)`/, cell),
+          do: code
+
+    assert "alone" in codes
+    assert codes -- Enum.map(Table.codes(:all), &Atom.to_string/1) == []
+  end
+
+  test "the manual has the headings that advice names", %{all: all} do
+    manual = Enum.map_join(Path.wildcard("docs/*.md"), &File.read!/1)
+
+    named =
+      for {_, _, fix} <- all,
+          fix =~ "manual",
+          [_, title] <- Regex.scan(~r/"([A-Z][\w ]+)"/, fix),
+          uniq: true,
+          do: title
+
+    assert named != []
+    for title <- named, do: assert(manual =~ "# #{title}\n")
+  end
+
+  test "the label and the patterns are part of what was seen" do
+    setup = setup_of(cluster: "blue", allow: "a*")
+    assert Finding.new(:cluster, [source: {10, 0, 0, 6}], setup).seen =~ ~s("blue")
+    assert Finding.new(:filtered, [source: {10, 0, 0, 6}], setup).seen =~ ~s("a*")
+  end
+end
