@@ -2,9 +2,9 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
   @moduledoc "A new user's mistakes show in a finding, and doing what it says forms the cluster."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
-  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Namespace}
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan}
   alias NativeGossip.Dev.Network.Filter
-  alias NativeGossip.Test.{Global, Manual, Topology}
+  alias NativeGossip.Test.{Firewall, Global, Manual, Topology}
 
   defp start(host, options) do
     host |> Lan.room() |> Lan.child([heartbeat_interval: 300] ++ options)
@@ -28,17 +28,12 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
   test "opening a firewall in the manual's order costs no connection", %{network: network} do
     [walled | open] = Enum.map(1..3, &Lan.host(network, &1))
 
-    Namespace.run(walled.enter, [
-      "nft",
-      "table inet filter { chain input { type filter hook input priority 0; policy drop; " <>
-        "iif lo accept; ct state established accept; }; }"
-    ])
-
+    Firewall.close(walled, [:input])
     [one, _other] = healthy = Enum.map(open, &start(&1, port: 4000))
     Global.await_sync(healthy)
     Lan.count_losses(one)
 
-    ports = ~w(-kernel inet_dist_listen_min 9100 inet_dist_listen_max 9110)
+    ports = Firewall.pinned_ports()
 
     join = fn ->
       walled |> Lan.room(args: ports) |> Lan.child(port: 4000, heartbeat_interval: 300)
@@ -48,8 +43,8 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
     assert await_finding(new, :warning, :no_echo) =~ ~r/TCP.*first.*UDP port 4000/
     assert "#{Lan.doctor(Lan.beam(walled, name: nil), config: [port: 4000])}" =~ "UDP port 4000"
 
-    for [_, rule] <- Regex.scan(~r/^# nft (.*)$/m, File.read!("docs/operations.md")) do
-      Namespace.run(walled.enter, ["nft", String.replace(rule, "45892", "4000")])
+    for rule <- Firewall.rules() do
+      Firewall.add(walled, String.replace(rule, "45892", "4000"))
       Lan.await_heartbeats(new, 3)
     end
 

@@ -1,0 +1,42 @@
+defmodule NativeGossip.Test.Firewall do
+  @moduledoc "The firewall of \"Prepare the network\" in the manual, for the hosts of a test."
+
+  alias NativeGossip.Dev.Namespace
+  alias NativeGossip.Dev.Network.Host
+
+  @page "docs/operations.md"
+
+  @doc "Gives a host the usual table. These directions drop all but the loopback and established connections."
+  @spec close(Host.t(), [:input | :output]) :: :ok
+  def close(host, directions) do
+    chains =
+      for {hook, interface} <- [input: "iif", output: "oif"] do
+        policy = if hook in directions, do: "drop", else: "accept"
+
+        "chain #{hook} { type filter hook #{hook} priority 0; policy #{policy}; " <>
+          "#{interface} lo accept; ct state established,related accept; };"
+      end
+
+    add(host, "table inet filter { #{Enum.join(chains, " ")} }")
+  end
+
+  @doc "The manual's rules in their order, with the network of the tests."
+  @spec rules :: [String.t()]
+  def rules do
+    for [_, rule] <- Regex.scan(~r/^# nft (.*)$/m, File.read!(@page)) do
+      String.replace(rule, "10.0.0.", "10.77.0.")
+    end
+  end
+
+  @spec add(Host.t(), rule :: String.t()) :: :ok
+  def add(host, rule), do: Namespace.run(host.enter, ["nft", rule])
+
+  @doc "The manual's flags that pin the distribution's ports."
+  @spec pinned_ports :: [String.t()]
+  def pinned_ports do
+    [flags] =
+      Regex.run(~r/-kernel inet_dist_listen_min \d+ inet_dist_listen_max \d+/, File.read!(@page))
+
+    String.split(flags)
+  end
+end
