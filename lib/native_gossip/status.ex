@@ -15,7 +15,7 @@ defmodule NativeGossip.Status do
   | `heartbeat_form` | `:sealed` (encrypted and signed), `:signed` or `:plain` |
   | `incarnation` | the random number that identifies this run in signed heartbeats, or nil |
   | `interval_ms` | the longest gap between two heartbeats. It grows in very large clusters |
-  | `socket`, `memberships` | see the types below. There are no memberships with `broadcast_only` |
+  | `socket`, `memberships`, `seeds` | see the types below. There are no memberships with `broadcast_only` |
   | `echo_ms` | time since one of this node's own heartbeats came back, or nil |
   | `counters`, `readiness` | see `NativeGossip.counters/1` and `NativeGossip.readiness/1` |
   | `last_refused` | for each cause, where the last refused packet came from and how many `ms` ago |
@@ -27,7 +27,7 @@ defmodule NativeGossip.Status do
   import NativeGossip.Output.Words
 
   alias NativeGossip.{Finding, Options, Peer}
-  alias NativeGossip.Output.Json
+  alias NativeGossip.Output.{Json, Seeds}
   alias NativeGossip.Repair.Limits
 
   @fields [
@@ -53,6 +53,7 @@ defmodule NativeGossip.Status do
               [
                 findings: [],
                 unheard: [],
+                seeds: [],
                 cluster: nil,
                 authentication: :compatible,
                 repairs_off: [],
@@ -96,6 +97,18 @@ defmodule NativeGossip.Status do
           faults: [fault]
         }
 
+  @typedoc """
+  An entry of the option `seeds`, with the `addresses` that it stands for. `heard` has those at which a peer is heard, and
+  `own` those of this host.
+  """
+  @type seed :: %{
+          host: String.t() | :inet.ip_address(),
+          port: :inet.port_number(),
+          addresses: [:inet.ip_address()],
+          heard: [:inet.ip_address()],
+          own: [:inet.ip_address()]
+        }
+
   @type last_refused :: %{source: socket_address, interface: String.t() | nil, ms: ms}
 
   @type t :: %__MODULE__{
@@ -113,6 +126,7 @@ defmodule NativeGossip.Status do
           interval_ms: ms,
           socket: socket,
           memberships: [membership],
+          seeds: [seed],
           echo_ms: ms | nil,
           counters: %{atom => non_neg_integer},
           last_refused: %{(cause :: atom) => last_refused},
@@ -145,6 +159,7 @@ defmodule NativeGossip.Status do
       cluster: cluster(status),
       socket: [socket(status.socket)],
       interface: Enum.map(status.memberships, &membership/1),
+      seeds: seeds(status),
       heartbeats: [heartbeats(status)],
       packets: [packets(status.counters)],
       refused: Enum.map(Enum.sort(status.last_refused), &refusal(&1, status)),
@@ -170,6 +185,9 @@ defmodule NativeGossip.Status do
 
   defp cluster(%{cluster: label}), do: [label(label)]
   defp cluster(_status_of_an_older_node), do: []
+
+  defp seeds(%{seeds: _seeds} = status), do: Seeds.lines(status)
+  defp seeds(_status_of_an_older_node), do: []
 
   defp unheard([]), do: ""
   defp unheard(nodes), do: " (#{length(nodes)} not heard)"

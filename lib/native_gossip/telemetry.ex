@@ -39,7 +39,7 @@ defmodule NativeGossip.Telemetry do
   | `step`, `code`, `text` | the system call that failed, the OS error number and its message |
   | `reason` of a disconnect | `:left`, `:connection_closed`, `:net_tick_timeout`, `:down_after` or `:new_address`. With a custom `connect` or `list_nodes`, also `:silent` if its heartbeats stopped |
   | `wanted`, `reason` | an entry of `multicast_if` (`{:name, name}` or `{:address, address}`), and why it is unusable |
-  | `failing`, `missing`, `of`, `some` | how many seeds or interfaces fail, out of how many, and the first three |
+  | `failing`, `missing`, `of`, `some` | how many seeds or interfaces fail, out of how many, and the first few |
   | `awaited`, `outcome`, `alive` | the `:nodes` option, `:ok` or `:error`, and whether this node has a name |
   | `names_missing` | whether the nodes were connected in time, but `global` didn't have their names yet |
   | `connected`, `absent`, `heard`, `waited_ms` | see `NativeGossip.await/2` |

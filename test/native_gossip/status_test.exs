@@ -6,7 +6,7 @@ defmodule NativeGossip.StatusTest do
   use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.{Peer, Status}
-  alias NativeGossip.Dev.{Await, Inside}
+  alias NativeGossip.Dev.{Await, FreePort, Inside}
   alias NativeGossip.Test.{Loopback, ReferencePeer, Topology}
 
   @friend "friend@10.0.0.7"
@@ -148,9 +148,29 @@ defmodule NativeGossip.StatusTest do
     test "of an older node is printed without the fields that it lacks", %{port: port} do
       start(port, cluster: "blue")
       status = NativeGossip.status(:lan)
-      older = Map.drop(status, [:cluster])
-      assert Enum.reject(lines(status), &(&1 =~ ~r/^  cluster /)) == lines(older)
+      older = Map.drop(status, [:cluster, :seeds])
+      assert Enum.reject(lines(status), &(&1 =~ ~r/^  (cluster|seeds) /)) == lines(older)
       assert json?(Status.to_map(older))
+    end
+
+    test "shows each seed as it was given, what it stands for, and whether it is heard",
+         %{port: port} = context do
+      start(port)
+      assert to_string(NativeGossip.status(:lan)) =~ ~r/^  seeds +none$/m
+      stop()
+
+      strategy = start(port, seeds: ["127.0.0.2:#{FreePort.udp()}", "localhost"])
+      status = status_when("the name is resolved", &(List.last(&1.seeds).addresses != []))
+
+      assert to_string(status) =~
+               ~r/seeds +127.0.0.2:\d+: this host\n  seeds +localhost: 127.0.0.1 \(this host\)/
+
+      judged(context, strategy, [signed()])
+
+      assert [%{heard: []}, %{host: "localhost", heard: [{127, 0, 0, 1}]}] =
+               NativeGossip.status(:lan).seeds
+
+      assert json?(Status.to_map(NativeGossip.status(:lan)))
     end
 
     test "converts to a map for JSON", %{port: port} = context do

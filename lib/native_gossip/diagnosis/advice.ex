@@ -25,6 +25,7 @@ defmodule NativeGossip.Diagnosis.Advice do
 
   @mix_flag ~S|For the option resolve, start this VM with --erl "-epmd_module Elixir.NativeGossip.Epmd -pa _build/dev/lib/native_gossip/ebin"|
   @release_flag "For the option resolve, add the flag -epmd_module Elixir.NativeGossip.Epmd to rel/vm.args.eex"
+  @by_address "name each node by its host's address, with RELEASE_DISTRIBUTION=name and RELEASE_NODE=app@ADDRESS"
   @or_epmd "Without the flag, the firewalls must let epmd's port through"
 
   # During a blue/green deploy, the two releases on a host share their port.
@@ -96,6 +97,8 @@ defmodule NativeGossip.Diagnosis.Advice do
      "Give that node its host's name instead of {host}"},
     {@of_names, [fixed_host?: true, heard?: true],
      "Give that node an address that leads to it, as in RELEASE_NODE={name}@{heard_from}"},
+    {:name_unresolved, [resolver: NativeGossip.Epmd, heard?: true],
+     "Its heartbeats don't prove an address, as behind NAT. Give {host} its address in the DNS, or #{@by_address}. #{other_names()}"},
     {@of_names, [same_host?: true, name_kind: :long],
      "It runs on this host. If all nodes do, name them as in --name a@127.0.0.1. Otherwise make {host} resolve to this host's address"},
     {@of_names, [same_host?: true],
@@ -111,10 +114,12 @@ defmodule NativeGossip.Diagnosis.Advice do
      "Check its firewall, and whether it answers ARP (`ip neigh`). If the network drops broadcasts on the way to it, list all hosts in the option seeds"},
     {:host_unreachable, [heard?: true], "Check the firewalls, then the route"},
     {:port_filtered, [heard?: true, ports_pinned?: false],
-     "Pin the port with -kernel inet_dist_listen_min 9100 inet_dist_listen_max 9110 in rel/vm.args.eex. " <>
+     "Pin the port with -kernel inet_dist_listen_min 4370 inet_dist_listen_max 4379 in rel/vm.args.eex. " <>
        "Then open that TCP range in the firewalls, for the cluster's network"},
     {[:epmd_filtered, :port_filtered], [heard?: true],
      "Open this TCP port in the firewalls, for the cluster's network"},
+    {:other_node, [itself?: true],
+     "That is this node. Rootless Podman and Docker hide where packets come from, so #{@by_address}. #{other_names()}"},
     {[:other_node, :port_refused], [fixed_port?: true],
      "Check that all nodes have the same -erl_epmd_port and each its own address, then check the firewalls"},
     {:port_refused, [ipv6?: true],

@@ -56,6 +56,7 @@ defmodule NativeGossip.Diagnosis.EventRules do
   defp observed(:twin_awaited, fields), do: {:twin, Map.put(fields, :waiting, true)}
   defp observed(:peer_unreachable, %{probing: true}), do: nil
   defp observed(:peer_unreachable, fields), do: {:not_connected, fields}
+  defp observed(:cookie_weak, %{unexpanded: true}), do: {:cookie_unexpanded, []}
   defp observed(name, fields) when name in @named_as_findings, do: {name, fields}
 
   defp observed(name, %{node: node, off_ms: off_ms})
@@ -91,7 +92,7 @@ defmodule NativeGossip.Diagnosis.EventRules do
   end
 
   # A seed may have a port of its own, and then that is the one to open.
-  defp with_host_facts(%{fault: :seeds, some: [{_address, port} | _]} = fault) do
+  defp with_host_facts(%{some: [{_address, port} | _]} = fault) do
     Map.put(fault, :udp_port, port)
   end
 

@@ -163,7 +163,8 @@ defmodule NativeGossip.Diagnosis.Rules do
 
   @doc "Whether a finding is about the setup, and doesn't keep nodes from meeting by itself."
   @spec advice?(%{:code => atom, :level => atom, optional(atom) => term}) :: boolean
-  def advice?(%{code: code, level: level}) when code in [:local_only, :send_by, :no_echo] do
+  def advice?(%{code: code, level: level})
+      when code in [:local_only, :send_by, :no_echo, :multicast_lost] do
     level == :info
   end
 

@@ -4,6 +4,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
 
   alias NativeGossip.{Native, Peer, Status}
   alias NativeGossip.Diagnosis.{Causes, MnesiaWatch, Rules}
+  alias NativeGossip.Options.Address
   alias NativeGossip.Repair.{GlobalGuard, Limits}
   alias NativeGossip.Topology.{Entry, Event, Loop, NodeWatch, Setup}
 
@@ -35,7 +36,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
 
     with {:ok, reading} <- Loop.ask(entry, &read(&1, wanted)) do
       reading = update_in(reading.status.problems, &without_uncalled(&1, entry))
-      {:ok, new(reading, entry.topology, entry.options, warnings)}
+      {:ok, new(reading, entry.topology, entry.options, warnings, Entry.note(entry, :seeds))}
     end
   end
 
@@ -76,9 +77,10 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     }
   end
 
-  @spec new(reading, topology :: term, options :: map, [Event.t()]) :: t
-  def new(%{status: fields} = reading, topology, options, warnings) do
-    status = fields |> status(topology, options) |> add_repairs(reading.wanted)
+  @spec new(reading, topology :: term, options :: map, [Event.t()], seeds :: [map]) :: t
+  def new(%{status: fields} = reading, topology, options, warnings, seeds) do
+    status = %{status(fields, topology, options) | seeds: seeds(seeds, fields.heard_seeds)}
+    status = add_repairs(status, reading.wanted)
 
     {of_connections, of_heartbeats} =
       Enum.split_with(fields.problems, &(&1.problem in [:unreachable, :unstable]))
@@ -121,6 +123,17 @@ defmodule NativeGossip.Diagnosis.Snapshot do
         last_refused: Map.new(fields.last_refused),
         peers: Map.new(fields.peers)
     }
+  end
+
+  defp seeds(seeds, heard) do
+    own = Address.only_local(Enum.flat_map(seeds, & &1.addresses))
+
+    for %{addresses: addresses} = seed <- seeds do
+      Map.merge(seed, %{
+        heard: Enum.filter(addresses, &(&1 in heard)),
+        own: Enum.filter(addresses, &(&1 in own))
+      })
+    end
   end
 
   defp add_repairs(status, :findings), do: status

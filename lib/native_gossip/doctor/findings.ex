@@ -24,7 +24,7 @@ defmodule NativeGossip.Doctor.Findings do
         of_exchange(facts)
       ])
 
-    own = for {code, details} <- observed, do: Finding.new(code, details, facts.setup)
+    own = for {code, details} <- observed, do: new(code, details, facts.setup)
     all = of_status(facts) ++ of_probes(facts) ++ own
     alone? = alone?(facts)
     all = if alone?, do: Rules.add_alone(all, facts.status, facts.setup), else: all
@@ -41,6 +41,13 @@ defmodule NativeGossip.Doctor.Findings do
         {findings, notes}
     end
   end
+
+  # A node with seeds doesn't need multicast.
+  defp new(:multicast_lost, details, %{seeds?: true} = setup) do
+    %{Finding.new(:multicast_lost, details, setup) | level: :info}
+  end
+
+  defp new(code, details, setup), do: Finding.new(code, details, setup)
 
   defp disabled(setup) do
     Finding.new(

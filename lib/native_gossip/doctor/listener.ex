@@ -6,23 +6,45 @@ defmodule NativeGossip.Doctor.Listener do
   alias NativeGossip.{Native, Status}
   alias NativeGossip.Diagnosis.Snapshot
   alias NativeGossip.Doctor.{Exchange, Plan}
-  alias NativeGossip.Topology.{Entry, Loop}
+  alias NativeGossip.Options.Address
+  alias NativeGossip.Topology.{Entry, Loop, SeedList}
 
-  @opaque t :: {:running, Entry.t()} | {:own, Native.t(), Plan.t()}
+  @opaque t :: {:running, Entry.t()} | {:own, Native.t(), Plan.t(), seeds :: [map]}
 
   @typedoc "Whether a packet that this host sent came back to it."
   @type echo :: :heard | :unheard | :untested | {:unsent, reason :: term}
 
   # In ms.
   @echo_timeout 1_000
+  @lookup_timeout 3_000
   @slice 50
 
   @spec open(Plan.t()) :: t
   def open(%Plan{running: nil} = plan) do
-    {:own, Loop.open(bind_to_group(plan.options), nil, :doctor), plan}
+    native = Loop.open(bind_to_group(plan.options), nil, :doctor)
+    seeds = resolve(plan.options)
+    :ok = Native.set_seeds(native, SeedList.targets(seeds))
+    {:own, native, plan, SeedList.describe(seeds)}
   end
 
   def open(%Plan{running: entry}), do: {:running, entry}
+
+  defp resolve(options) do
+    list = %SeedList{seeds: options.seeds}
+
+    answers =
+      SeedList.look_up(
+        list,
+        Address.family(options.multicast_addr),
+        &:inet.getaddrs/2,
+        @lookup_timeout
+      )
+
+    %{
+      list
+      | addresses: for({name, {:ok, addresses}} <- answers, into: %{}, do: {name, addresses})
+    }
+  end
 
   # Only one socket on a port gets a unicast packet. Bound to the group, the doctor takes none from this host's nodes.
   defp bind_to_group(options) do
@@ -42,13 +64,15 @@ defmodule NativeGossip.Doctor.Listener do
     Snapshot.take!(entry, :peers)
   end
 
-  def listen({:own, native, plan} = listener, deadline) do
+  def listen({:own, native, plan, seeds} = listener, deadline) do
     serve(native)
 
     if now() < deadline do
       listen(listener, deadline)
     else
-      native |> Snapshot.read(:peers) |> Snapshot.new(plan.topology, plan.options, plan.warnings)
+      native
+      |> Snapshot.read(:peers)
+      |> Snapshot.new(plan.topology, plan.options, plan.warnings, seeds)
     end
   end
 
@@ -59,7 +83,7 @@ defmodule NativeGossip.Doctor.Listener do
   @spec echo(t, Status.membership()) :: echo
   def echo({:running, _entry}, _membership), do: :untested
 
-  def echo({:own, native, plan}, membership) do
+  def echo({:own, native, plan, _seeds}, membership) do
     heard_before = Native.counters(native).doctor
 
     case Exchange.send_to_self(plan.options, membership) do
@@ -80,7 +104,7 @@ defmodule NativeGossip.Doctor.Listener do
 
   @doc "Where a node with `resolve` would dial a peer. A probe finds that out by itself if the topology runs."
   @spec place(t, name :: String.t()) :: Native.place() | nil
-  def place({:own, native, %Plan{options: %{resolve: true}}}, name) do
+  def place({:own, native, %Plan{options: %{resolve: true}}, _seeds}, name) do
     Native.place(native, name)
   end
 

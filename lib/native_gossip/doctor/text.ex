@@ -6,6 +6,7 @@ defmodule NativeGossip.Doctor.Text do
 
   alias NativeGossip.{Finding, Status}
   alias NativeGossip.Doctor.Examination
+  alias NativeGossip.Output.Seeds
 
   @max_listed_nodes 20
 
@@ -31,6 +32,7 @@ defmodule NativeGossip.Doctor.Text do
 
     Enum.concat([
       Enum.map(facts.interfaces, &"joined on #{interface(&1)}"),
+      Enum.map(Seeds.lines(status), &"seeds: #{&1}"),
       facts.nodes |> Enum.take(@max_listed_nodes) |> Enum.map(&heard/1),
       Enum.map(refusals, &"refused #{Status.refusal(&1, status)}"),
       ["probed #{count(length(facts.probes), "node")}"],

@@ -87,8 +87,15 @@ defmodule NativeGossip.Options.Address do
 
   @doc "Whether an address belongs to this host."
   @spec local?(:inet.ip_address()) :: boolean
-  def local?(address) do
-    loopback?(address) or Enum.any?(interfaces(family(address)), &(&1.address == address))
+  def local?(address), do: loopback?(address) or only_local([address]) != []
+
+  @doc "Those of the addresses that belong to this host. They are all of one family."
+  @spec only_local([:inet.ip_address()]) :: [:inet.ip_address()]
+  def only_local([]), do: []
+
+  def only_local([first | _] = addresses) do
+    own = Enum.map(interfaces(family(first)), & &1.address)
+    Enum.filter(addresses, &(loopback?(&1) or &1 in own))
   end
 
   @doc "Whether an interface that is up has this address."

@@ -10,8 +10,8 @@ defmodule NativeGossip.Options.Rules do
   # the 128 bits of 16 random bytes.
   @short_secret 16
 
-  # Secrets from the documentation of libcluster, and from ours. An env file doesn't run the command.
-  @documented ["$(openssl rand -hex 32)" | ~w(somepassword choose-one choose-another old new)]
+  # Secrets from the documentation of libcluster, and from ours.
+  @documented ~w(somepassword choose-one choose-another old new)
 
   @typedoc "An option that doesn't fit the others, what was expected, and what was given."
   @type conflict :: {option :: atom, expected :: String.t(), given :: String.t()}
@@ -120,7 +120,7 @@ defmodule NativeGossip.Options.Rules do
 
   defp secret_weak(secrets) do
     cond do
-      Enum.any?(texts(secrets), &(String.trim(&1) in @documented)) ->
+      Enum.any?(texts(secrets), &(String.trim(&1) in @documented or unexpanded?(&1))) ->
         [%{warning: :secret_documented}]
 
       Enum.any?(secrets, &(byte_size(&1) < @short_secret)) ->
@@ -130,6 +130,10 @@ defmodule NativeGossip.Options.Rules do
         []
     end
   end
+
+  @doc "Whether this is `$(command)`, a command in backticks or `$VARIABLE`, which an env file leaves as they are."
+  @spec unexpanded?(String.t()) :: boolean
+  def unexpanded?(text), do: text =~ ~r/\A\s*["']?(\$\(.+\)|`.+`|\$\{.+\}|\$[A-Z_]+)["']?\s*\z/
 
   # A secret of random bytes may contain whitespace by chance, so only valid text is checked.
   defp texts(secrets), do: Enum.filter(secrets, &String.valid?/1)

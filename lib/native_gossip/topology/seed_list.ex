@@ -111,6 +111,15 @@ defmodule NativeGossip.Topology.SeedList do
   def called(list) when list.addresses == %{}, do: []
   def called(list), do: for({address, _port} <- Enum.concat(targets(list)), do: address)
 
+  @doc "Each seed as it was given, with the addresses that it stands for."
+  @spec describe(t) :: [%{host: term, port: :inet.port_number(), addresses: [:inet.ip_address()]}]
+  def describe(list) do
+    for {host, port} <- list.seeds do
+      addresses = if is_tuple(host), do: [host], else: Map.get(list.addresses, host, [])
+      %{host: host, port: port, addresses: addresses}
+    end
+  end
+
   @doc "The findings that apply now, as events."
   @spec warnings(t) :: [Event.t()]
   def warnings(list) do

@@ -47,6 +47,7 @@ defmodule NativeGossip.Topology.Seeds do
     :ok = Native.set_seeds(entry.native, SeedList.targets(list))
     warnings = SeedList.warnings(list)
     Entry.put_note(entry, :seed_warnings, warnings)
+    Entry.put_note(entry, :seeds, SeedList.describe(list))
     Entry.put_note(entry, :seed_addresses, SeedList.called(list))
 
     case List.keyfind(warnings, :seeds_cut, 0) do

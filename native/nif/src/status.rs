@@ -28,6 +28,7 @@ pub(crate) fn status_map<'a>(env: Env<'a>, status: &Status) -> Term<'a> {
         socket: socket_map(env, &status.socket),
         memberships: memberships.collect::<Vec<_>>(),
         echo_ms: status.returned_ago.map(millis),
+        heard_seeds: status.heard_seeds.iter().copied().map(Ip).collect::<Vec<_>>(),
         counters: named(env, status.counters.named()),
         last_refused: named(env, refused.map(|last| (last.cause.name(), refused_map(env, last)))),
         send_failures: status.send_failures,

@@ -103,7 +103,7 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
 
   test "advice that changes a shared setting names the safe way or the cost", %{all: all} do
     changes =
-      ~r/start (all nodes|them) with|gen\.secret|trim|all nodes a secret|own cookie|set RELEASE_COOKIE|set an IPv6 group/i
+      ~r/start (all nodes|them) with|gen\.secret|trim|all nodes a secret|own cookie|set RELEASE_COOKIE|set an IPv6 group|name each node|output in RELEASE_COOKIE/i
 
     risky = for {_setup, _code, fix} <- all, fix =~ changes, uniq: true, do: fix
     assert risky != []

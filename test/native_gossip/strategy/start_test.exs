@@ -29,6 +29,33 @@ defmodule NativeGossip.Strategy.StartTest do
     end
   end
 
+  test "a cookie that a shell should have expanded gets a warning that doesn't show it", %{
+    port: port
+  } do
+    cookie = :erlang.get_cookie()
+    on_exit(fn -> :erlang.set_cookie(cookie) end)
+
+    for cookie <- [
+          "$(openssl rand -hex 32)",
+          ~s|"$(cat /run/cookie)"\r|,
+          "${MY_COOKIE}",
+          "`pwgen`"
+        ],
+        options <- [[secret: nil], [authentication: :required]] do
+      :erlang.set_cookie(String.to_atom(cookie))
+      start(port, options)
+      assert_receive {:line, :warning, "[cookie_unexpanded] " <> _ = line}
+      status = to_string(NativeGossip.status(:lan))
+      assert status =~ line
+      refute status =~ ~r/openssl|run.cookie|MY_COOKIE|pwgen/
+      stop()
+    end
+
+    :erlang.set_cookie(:"$ecret(4)")
+    start(port)
+    refute to_string(NativeGossip.status(:lan)) =~ "cookie"
+  end
+
   test "a short secret gets a warning that doesn't show it", %{port: port} do
     start(port, secret: ["letmein", "hunter2"], authentication: :required)
     line = Events.sentence(:option_warning, %{warning: :secret_short})

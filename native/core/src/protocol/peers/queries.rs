@@ -89,7 +89,13 @@ impl Peers {
         let node = &heartbeat.node;
         match self.table.get(node) {
             Some(peer) => peer.info(now, heartbeat, silence),
-            None => PeerInfo { node, is_expected: false, is_proven: false, is_in_group: false },
+            None => PeerInfo {
+                node,
+                is_expected: false,
+                is_leaving: false,
+                is_proven: false,
+                is_in_group: false,
+            },
         }
     }
 

@@ -1,0 +1,116 @@
+//! Which seeds answer. A firewall that drops packets sends no error, so silence is all that there is to see.
+//!
+//! A spare seed may be off, so silence is only a fault on a node that has no peer.
+
+use std::{net::IpAddr, time::Duration};
+
+use super::{FAULT_AFTER, Seed, Seeds};
+use crate::{
+    model::{Event, Fault},
+    util::Time,
+};
+
+/// How many of the silent seeds the fault lists.
+const NAMED_IN_FAULT: usize = 6;
+
+/// What has come back from one seed.
+#[derive(Default)]
+pub(super) struct Answer {
+    /// When the first heartbeat was sent that no packet and no error has followed.
+    awaited_since: Option<Time>,
+    /// When a heartbeat from there was last accepted.
+    heard_at: Option<Time>,
+    /// That heartbeat was a goodbye.
+    has_left: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Silence {
+    alone_since: Option<Time>,
+    /// Our own heartbeat has come back from an address that is no seed.
+    has_returned_by_nat: bool,
+    /// The fault that was raised, and not cleared yet.
+    fault: Option<Fault>,
+}
+
+impl Answer {
+    pub(super) fn sent(&mut self, now: Time) {
+        self.awaited_since.get_or_insert(now);
+    }
+
+    /// Something came back. Even a packet that is refused, or an error, has a finding that says more than silence.
+    pub(super) fn came(&mut self) {
+        self.awaited_since = None;
+    }
+}
+
+impl Seeds {
+    /// A packet came from this host, but no heartbeat of a peer.
+    pub(in crate::transport) fn answered(&mut self, host: IpAddr) {
+        for seed in self.seeds.iter_mut().filter(|seed| seed.address.ip() == host) {
+            seed.answer.came();
+        }
+    }
+
+    /// A peer was heard. `broadcast` is the broadcast address of its host, if we share its subnet.
+    pub(in crate::transport) fn heard(
+        &mut self,
+        now: Time,
+        host: IpAddr,
+        broadcast: Option<IpAddr>,
+        is_leaving: bool,
+    ) {
+        for seed in self.seeds.iter_mut().filter(|seed| seed.reaches(host, broadcast)) {
+            seed.answer = Answer { awaited_since: None, heard_at: Some(now), has_left: is_leaving };
+        }
+    }
+
+    /// A heartbeat that we sent to a seed has come back from this address.
+    pub(in crate::transport) fn returned(&mut self, source: IpAddr) {
+        self.answered(source);
+        self.silence.has_returned_by_nat |= !self.has(source);
+    }
+
+    /// The seeds at which a peer was heard within this time.
+    pub(in crate::transport) fn heard_within(&self, now: Time, time: Duration) -> Vec<IpAddr> {
+        let is_heard = |answer: &Answer| answer.heard_at.is_some_and(|at| now - at <= time);
+        let heard = self.seeds.iter().filter(|seed| is_heard(&seed.answer));
+        heard.map(|seed| seed.address.ip()).collect()
+    }
+
+    /// Returns an event if the fault is raised, changed or cleared. `is_ours` says whether an address leads to this host.
+    pub(in crate::transport) fn check_silence(
+        &mut self,
+        now: Time,
+        is_alone: bool,
+        is_ours: impl Fn(IpAddr) -> bool,
+    ) -> Option<Event> {
+        self.silence.alone_since = is_alone.then(|| self.silence.alone_since.unwrap_or(now));
+        let is_due = self.silence.alone_since.is_some_and(|since| now >= since + FAULT_AFTER);
+        let present = if is_due { self.silence_fault(now, is_ours) } else { None };
+        super::change_of(&mut self.silence.fault, present)
+    }
+
+    fn silence_fault(&self, now: Time, is_ours: impl Fn(IpAddr) -> bool) -> Option<Fault> {
+        let is_silent = |(index, seed): &(usize, &Seed)| {
+            seed.answer.awaited_since.is_some_and(|since| now >= since + FAULT_AFTER)
+                && !is_ours(seed.address.ip())
+                // DNS lists a pod for a while after it has left.
+                && !(seed.answer.has_left && self.shares_its_name(*index))
+        };
+        let silent: Vec<_> = self.seeds.iter().enumerate().filter(is_silent).collect();
+
+        // Behind NAT, one of the seeds is this node, and we can't tell which.
+        let is_among_them = self.silence.has_returned_by_nat
+            && !self.seeds.iter().any(|seed| is_ours(seed.address.ip()));
+        (silent.len() > usize::from(is_among_them)).then(|| Fault::SeedsSilent {
+            failing: silent.len(),
+            of: self.seeds.len(),
+            some: silent.iter().take(NAMED_IN_FAULT).map(|(_, seed)| seed.address).collect(),
+        })
+    }
+
+    fn shares_its_name(&self, index: usize) -> bool {
+        self.entries.iter().any(|indices| indices.len() > 1 && indices.contains(&index))
+    }
+}

@@ -1,0 +1,126 @@
+defmodule NativeGossip.Cluster.Diagnosis.CloudTest do
+  @moduledoc "Hosts without multicast, whose firewalls drop packets without an error."
+  use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
+
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.Network.Filter
+
+  @seeds ["10.77.0.1", "10.77.0.2"]
+
+  setup %{network: network} do
+    hosts = Enum.map(1..2, &Lan.host(network, &1))
+    Enum.each(hosts, &Filter.only_unicast/1)
+    %{hosts: hosts}
+  end
+
+  defp start(host, options, args \\ []) do
+    host |> Lan.room(args: args) |> Lan.child([heartbeat_interval: 500] ++ options)
+  end
+
+  defp await_warning(beam, code) do
+    logged = fn -> Enum.find(Lan.lines(beam, :warning), &String.starts_with?(&1, "[#{code}]")) end
+    line = Await.until("#{code} is logged", logged, & &1)
+    assert Enum.map(Lan.status(beam).findings, &to_string/1) == [line]
+    line
+  end
+
+  test "seeds that don't answer are a warning, until the first peer", %{
+    hosts: [here, there] = hosts
+  } do
+    Filter.drop_udp_of(here, there, 4000)
+    Filter.drop_udp_of(there, here, 4000)
+    options = [seeds: @seeds, port: 4000]
+    [one, other] = Enum.map(hosts, &start(&1, options))
+
+    line = await_warning(one, :seeds_silent)
+    assert line =~ ~r/1 of 2 seeds .*10.77.0.2:4000. .*provider's firewall.*TCP.*UDP port 4000/
+    report = Lan.doctor(one)
+    assert Enum.map(report.findings, &to_string/1) == [line]
+
+    for view <- [Lan.status(one), report] do
+      assert "#{view}" =~ ~r/10.77.0.1: this host\n.*10.77.0.2: not heard/
+    end
+
+    Beam.crash(other)
+    Enum.each(hosts, &Filter.clear/1)
+    Mesh.await([one, start(there, options)])
+    Await.until("it is over", fn -> Lan.status(one).findings end, &(&1 == []))
+    Await.until("it is logged", fn -> "#{Lan.lines(one)}" end, &(&1 =~ "cleared: [seeds_silent]"))
+    assert "#{Lan.status(one)}" =~ "10.77.0.2: heard"
+  end
+
+  test "a seed with another secret is silent too, and the warning says so", %{
+    hosts: [here, there]
+  } do
+    seed = start(there, seeds: there.address)
+    new = start(here, seeds: there.address, secret: ~s("the secret of this test"))
+    assert await_warning(new, :seeds_silent) =~ "if the secret or the label differs"
+    assert await_warning(seed, :undecryptable) =~ here.address
+
+    Beam.call(new, Inside, :stop_application, [])
+    Mesh.await([seed, Lan.child(new, seeds: there.address)])
+  end
+
+  test "neither a node that is its only seed nor a silent spare seed is a warning", context do
+    [spare, single, witness] = Enum.map(3..5, &Lan.host(context.network, &1))
+    Filter.drop_udp(spare, :input, 45_892)
+    Filter.drop_udp(spare, :input, 4001)
+
+    quiet = [
+      start(single, seeds: single.address, port: 4000)
+      | Enum.map(context.hosts, &start(&1, seeds: [spare.address | @seeds]))
+    ]
+
+    # This one starts last, so the others have had as long to warn.
+    await_warning(start(witness, seeds: spare.address, port: 4001), :seeds_silent)
+    assert Enum.flat_map(quiet, &(Lan.warnings(&1) ++ Lan.lines(&1, :warning))) == []
+  end
+
+  test "two doctors only advise seeds to a node that has none", %{hosts: [here, there]} do
+    Beam.call(Lan.beam(there, name: nil), :erlang, :spawn, [
+      NativeGossip.Doctor,
+      :run,
+      [[answer: true, seconds: 600]]
+    ])
+
+    doctor = Lan.beam(here, name: nil)
+
+    run = fn config ->
+      test = fn -> Lan.doctor(doctor, to: there.address, config: config) end
+      Await.until("multicast is missed", test, &("#{&1}" =~ "[multicast_lost]"))
+    end
+
+    assert "#{run.([])}" =~ ~r/seeds: none.*\[multicast_lost\][^\n]*Set the option seeds/s
+    report = run.(seeds: [there.address, "localhost"])
+    assert "#{report}" =~ ~r/10.77.0.2: not asked\n.*localhost: 127.0.0.1/
+    refute "#{report}" =~ ~r/set the option seeds/i
+    assert :multicast_lost in Enum.map(report.notes, & &1.code)
+  end
+
+  for {source, code} <- [{"its own address", :other_node}, {"the gateway", :name_unresolved}] do
+    test "if all packets seem to come from #{source}, names by address are advised, and work", %{
+      hosts: hosts
+    } do
+      for host <- hosts do
+        source = if unquote(code == :other_node), do: host.address, else: "10.77.0.254"
+
+        Namespace.run(host.enter, [
+          "nft",
+          "add table ip proxy; add chain ip proxy input { type nat hook input priority 100; }; " <>
+            "add rule ip proxy input ip saddr != #{host.address} udp dport 45892 snat to #{source}"
+        ])
+      end
+
+      port = ~w(-kernel inet_dist_listen_min 4370)
+      [one, _other] = beams = Enum.map(hosts, &start(&1, [seeds: @seeds], port))
+      assert await_warning(one, unquote(code)) =~ "RELEASE_NODE=app@ADDRESS"
+
+      Enum.each(beams, &Beam.stop/1)
+
+      Mesh.await(
+        for host <- hosts,
+            do: host |> Lan.beam(args: port ++ Lan.resolve_flag()) |> Lan.child(seeds: @seeds)
+      )
+    end
+  end
+end
