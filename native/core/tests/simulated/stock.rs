@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, time::Duration};
 
 use native_gossip_core::{
-    Config, Engine, Event, Received, Refusal, Report, Secret,
+    Config, Engine, Event, Glob, Received, Refusal, Report, Secret,
     budget::CLUSTER_HEARTBEATS_PER_SECOND,
     packet::{self, Keyring},
 };
@@ -151,6 +151,36 @@ fn a_stock_node_that_could_not_read_copies_causes_none() {
 }
 
 #[test]
+fn a_stock_node_that_allow_excludes_gets_no_copies_which_would_make_it_dial() {
+    let config = Config { allow: vec![Glob::new("app@*")], ..labelled(signing()) };
+    let mut me = Machine::new("app@here", config.clone(), HERE);
+    me.hear("10.0.0.3", GROUP, &stock_heartbeat("stock@there", &config));
+    assert_eq!(copies(&me.pass(secs(20))), []);
+}
+
+#[test]
+fn only_the_first_heartbeat_of_stock_nodes_gets_an_early_answer() {
+    let config = Config { heartbeat_interval: secs(100_000), ..signing() };
+    let mut me = Machine::new("me@here", config.clone(), HERE);
+    me.hear("10.0.0.3", GROUP, &Machine::new("back@there", signing(), THERE).next_heartbeat());
+    me.pass(secs(5));
+    let before = me.node.counters().sent;
+    for _ in 0..20 {
+        me.hear("10.0.0.3", GROUP, &stock_heartbeat("back@there", &config));
+        me.pass(secs(1));
+    }
+    assert_eq!(me.node.counters().sent, before + 1);
+}
+
+#[test]
+fn the_broadcast_address_that_replaces_the_group_gets_copies() {
+    let mut network = Plan::default().network;
+    (network.broadcast_only, network.multicast_addr) = (true, ip("10.0.0.255"));
+    let mut me = Machine::with("me@here", signing(), HERE, &network);
+    assert!(copies(&me.pass(secs(1))).contains(&network.target()));
+}
+
+#[test]
 fn goodbyes_the_fallback_and_callers_get_no_copy() {
     let mut me = Machine::with("me@here", signing(), HERE, &Plan::child().network);
     me.pass(secs(10));
@@ -199,6 +229,14 @@ fn copies_that_return_do_not_hide_that_a_node_is_deaf() {
     }
     let is_deaf = |event: &Event| matches!(event, Event::FaultRaised(f) if f.name() == "no_echo");
     assert!(returned > 0 && me.node.take_events().iter().any(is_deaf));
+}
+
+#[test]
+fn a_lone_node_does_not_miss_its_copies_and_rejoin() {
+    let mut cluster = Cluster::new(1, &signing(), 1);
+    cluster.pass(secs(600));
+    assert!(cluster.stock_copies > 0 && cluster.beams[0].socket.left.is_empty());
+    assert!(cluster.sent() < 300, "{} heartbeats", cluster.sent());
 }
 
 #[test]
