@@ -11,7 +11,7 @@ defmodule NativeGossip.Test.AuthenticatedGossip do
   @port 45_892
 
   @doc "The real strategy if there is one, or else this one."
-  @spec strategy :: module
+  @spec strategy :: Cluster.Strategy.AuthenticatedGossip | __MODULE__
   def strategy, do: if(Code.ensure_loaded?(@real), do: @real, else: __MODULE__)
 
   @impl Cluster.Strategy
