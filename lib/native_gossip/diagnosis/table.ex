@@ -171,7 +171,7 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @network [
     {:seeds_silent, :warning,
-     "no other node is heard, and {failing} of {of} seeds don't answer, including {some}",
+     "no other node is heard, and seeds don't answer, including {some}",
      "If a node runs there, check the provider's firewall. #{tcp_first()}. " <>
        "A seed also stays silent if the secret or the label differs, which only its own log shows"},
     {:no_answer, :warning, "{node} didn't answer within {timeout_ms}",

@@ -33,7 +33,7 @@ defmodule NativeGossip.Cluster.Diagnosis.CloudTest do
     [one, other] = Enum.map(hosts, &start(&1, options))
 
     line = await_warning(one, :seeds_silent)
-    assert line =~ ~r/1 of 2 seeds .*10.77.0.2:4000. .*provider's firewall.*TCP.*UDP port 4000/
+    assert line =~ ~r/including 10.77.0.2:4000. .*provider's firewall.*TCP.*UDP port 4000/
     report = Lan.doctor(one)
     assert Enum.map(report.findings, &to_string/1) == [line]
 

@@ -1,4 +1,4 @@
-//! Seeds from which nothing comes back, not even an error.
+//! Seeds from which no packet comes back.
 
 use std::net::SocketAddr;
 
@@ -31,7 +31,7 @@ fn silent_after_a_minute(
 ) -> Vec<SocketAddr> {
     (0..60).for_each(|_| each_second(me));
     let some = |event| match event {
-        Event::FaultRaised(Fault::SeedsSilent { some, .. }) => some,
+        Event::FaultRaised(Fault::SeedsSilent { some }) => some,
         _ => Vec::new(),
     };
     me.node.take_events().into_iter().flat_map(some).collect()
@@ -39,13 +39,21 @@ fn silent_after_a_minute(
 
 fn machine(seeds: &[&str]) -> Machine {
     let mut me = Machine::new("me@here", required(), &[(2, "10.0.0.1")]);
-    me.node
-        .set_seeds(at(secs(0)), seeds.iter().map(|seed| vec![(ip(seed), PORT).into()]).collect());
+    me.node.set_seeds(at(secs(0)), seeds.iter().map(|seed| vec![port_of(seed)]).collect());
     me
+}
+
+fn port_of(host: &str) -> SocketAddr {
+    (ip(host), PORT).into()
 }
 
 fn wait(me: &mut Machine) {
     me.pass(secs(1));
+}
+
+fn refuse_at_second_host(me: &mut Machine) {
+    let targets = me.pass(secs(1)).into_iter().map(|it| it.to);
+    me.wire.errors.extend(targets.filter(|to| *to == port_of("10.0.0.2")));
 }
 
 #[test]
@@ -55,7 +63,7 @@ fn a_node_that_hears_no_peer_reports_its_seeds_after_15_seconds_until_its_first_
     cluster.set_seeds(0, &[0, 1, 2]);
     let waited = cluster.wait_for("it is reported", secs(21), |c| c.faults(0) == [RAISED]);
     assert!(waited >= secs(15));
-    let fault = Fault::SeedsSilent { failing: 2, of: 3, some: vec![seed(1), seed(2)] };
+    let fault = Fault::SeedsSilent { some: vec![seed(1), seed(2)] };
     assert!(cluster.events.contains(&(0, Event::FaultRaised(fault))));
 
     (0..2).for_each(|host| cluster.hosts[host].interfaces[ETH0].is_deaf = false);
@@ -108,14 +116,27 @@ fn a_seed_that_nat_leads_back_to_this_node_is_no_fault() {
 }
 
 #[test]
-fn a_seed_that_causes_errors_is_not_silent() {
-    let refusing = SocketAddr::new(ip("10.0.0.2"), PORT);
-    let refuse = |me: &mut Machine| {
-        let errors = me.pass(secs(1)).into_iter().map(|it| it.to).filter(|to| *to == refusing);
-        me.wire.errors.extend(errors);
-    };
-    let silent = silent_after_a_minute(&mut machine(&["10.0.0.2", "10.0.0.3"]), refuse);
-    assert_eq!(silent, [SocketAddr::new(ip("10.0.0.3"), PORT)]);
+fn a_seed_whose_errors_are_reported_is_not_silent() {
+    let mut me = machine(&["10.0.0.2", "10.0.0.3"]);
+    assert_eq!(silent_after_a_minute(&mut me, refuse_at_second_host), [port_of("10.0.0.3")]);
+}
+
+#[test]
+fn a_seed_that_causes_errors_does_not_fall_silent_between_rare_heartbeats() {
+    let config = Config { heartbeat_interval: secs(30), ..required() };
+    let mut me = Machine::new("me@here", config, &[(2, "10.0.0.1")]);
+    me.node.set_seeds(at(secs(0)), vec![vec![port_of("10.0.0.2")]]);
+
+    // The first error is only read with the next heartbeat.
+    silent_after_a_minute(&mut me, refuse_at_second_host);
+    assert_eq!(silent_after_a_minute(&mut me, refuse_at_second_host), []);
+}
+
+#[test]
+fn a_name_is_silent_if_all_its_hosts_but_this_one_cause_errors() {
+    let mut me = machine(&[]);
+    me.node.set_seeds(at(secs(0)), vec![vec![port_of("10.0.0.1"), port_of("10.0.0.2")]]);
+    assert_eq!(silent_after_a_minute(&mut me, refuse_at_second_host), [port_of("10.0.0.2")]);
 }
 
 #[test]

@@ -30,7 +30,7 @@ fn faults() -> Vec<Fault> {
         Fault::SendBy { target: target(), interface, error: error.clone() },
         Fault::SendTo { target: target(), error: error.clone() },
         Fault::Seeds { failing: 1, of: 1, some: vec![target()], error },
-        Fault::SeedsSilent { failing: 1, of: 1, some: vec![target()] },
+        Fault::SeedsSilent { some: vec![target()] },
     ]
 }
 

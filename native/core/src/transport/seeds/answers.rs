@@ -16,7 +16,7 @@ const NAMED_IN_FAULT: usize = 6;
 /// What has come back from one seed.
 #[derive(Default)]
 pub(super) struct Answer {
-    /// When the first heartbeat was sent that no packet and no error has followed.
+    /// When the first heartbeat was sent that no packet has followed.
     awaited_since: Option<Time>,
     /// When a heartbeat from there was last accepted.
     heard_at: Option<Time>,
@@ -38,7 +38,7 @@ impl Answer {
         self.awaited_since.get_or_insert(now);
     }
 
-    /// Something came back. Even a packet that is refused, or an error, has a finding that says more than silence.
+    /// A packet came back. Even one that is refused has a finding that says more than silence.
     pub(super) fn came(&mut self) {
         self.awaited_since = None;
     }
@@ -92,9 +92,11 @@ impl Seeds {
     }
 
     fn silence_fault(&self, now: Time, is_ours: impl Fn(IpAddr) -> bool) -> Option<Fault> {
+        let with_own_fault = self.seeds_of_failing_entries();
         let is_silent = |(index, seed): &(usize, &Seed)| {
             seed.answer.awaited_since.is_some_and(|since| now >= since + FAULT_AFTER)
                 && !is_ours(seed.address.ip())
+                && with_own_fault.iter().all(|failing| failing.address != seed.address)
                 // DNS lists a pod for a while after it has left.
                 && !(seed.answer.has_left && self.shares_its_name(*index))
         };
@@ -104,8 +106,6 @@ impl Seeds {
         let is_among_them = self.silence.has_returned_by_nat
             && !self.seeds.iter().any(|seed| is_ours(seed.address.ip()));
         (silent.len() > usize::from(is_among_them)).then(|| Fault::SeedsSilent {
-            failing: silent.len(),
-            of: self.seeds.len(),
             some: silent.iter().take(NAMED_IN_FAULT).map(|(_, seed)| seed.address).collect(),
         })
     }
