@@ -85,8 +85,8 @@ defmodule NativeGossip.ClusterMapTest do
       fix
     end
 
-    assert fix.([]) =~ ~r/seed.*UDP port 4000/
-    assert fix.(port: 4001) =~ ~r/seed.*UDP port 4001/
+    assert fix.([]) =~ ~r/UDP port 4000.*seed/
+    assert fix.(port: 4001) =~ ~r/UDP port 4001.*seed/
     refute fix.(port: 4001, seeds: false) =~ "seed"
     refute fix.(port: 4001, loopback_only: true) =~ "firewall"
   end

@@ -26,7 +26,7 @@ defmodule NativeGossip.Diagnosis.Advice do
   @mix_flag ~S|For the option resolve, start this VM with --erl "-epmd_module Elixir.NativeGossip.Epmd -pa _build/dev/lib/native_gossip/ebin"|
   @release_flag "For the option resolve, add the flag -epmd_module Elixir.NativeGossip.Epmd to rel/vm.args.eex"
   @by_address "name each node by its host's address, with RELEASE_DISTRIBUTION=name and RELEASE_NODE=app@ADDRESS"
-  @or_epmd "Without the flag, the firewalls must let epmd's port through"
+  @or_epmd "Without the flag, open epmd's port in the firewalls, for the cluster's network"
 
   # During a blue/green deploy, the two releases on a host share their port.
   @shared_port "Check whether nodes on one host share the UDP port, since only one of them gets a seed's packets"
@@ -41,7 +41,7 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:socket, [error: :eaddrinuse],
      "Stop the program that holds the port, or choose another port on all nodes. #{splits()}"},
     {:seeds, [error: :econnrefused],
-     "Check that a node runs there, and that its topology has that UDP port. Docker only publishes a UDP port with /udp"},
+     "Check that a node runs there with that UDP port, which Docker only publishes with /udp. Then check its firewall. #{tcp_first()}"},
     {[:send_by, :send_to, :join, :seeds, :to_unanswered], [error: :ehostunreach, os: :darwin],
      "Allow your terminal or editor under System Settings > Privacy & Security > Local Network. Then check the routes"}
   ]
@@ -74,10 +74,10 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:twin, [waiting: true],
      "It is older, so this node waits until it is gone. Unless a deploy replaces it, rename one of them"},
     {:twin, [loopback_name?: true, name_kind: :long],
-     "This name is the same on all hosts. Give each node its host's address instead, as in RELEASE_NODE=app@10.0.0.5"},
+     "This name is the same on all hosts. Give each node its host's address instead, as in app@10.0.0.5"},
     {:twin, [loopback_name?: true],
      "This name is the same on all hosts. Give each node its host's name instead of localhost. " <>
-       "If you haven't set the name yourself, give the host's name a line of its own in /etc/hosts"}
+       "If you didn't choose localhost, it comes from /etc/hosts, where the host's name needs a line of its own"}
   ]
 
   @connection [
@@ -85,7 +85,7 @@ defmodule NativeGossip.Diagnosis.Advice do
      "Give the nodes the same kind of name: RELEASE_DISTRIBUTION=sname with RELEASE_NODE=app, " <>
        "or RELEASE_DISTRIBUTION=name with RELEASE_NODE=app@ADDRESS. #{left_out()}"},
     {@no_way, [family: :inet, ipv6?: true],
-     "Its heartbeats arrive over IPv6. If the hosts only reach each other that way, start all nodes with #{@ipv6_carrier}. #{splits()}"},
+     "Check the IPv4 route and the firewalls. If the hosts only share IPv6, which its heartbeats use, start all nodes with #{@ipv6_carrier}. #{splits()}"},
     # A port means that epmd has answered, or wasn't asked.
     {@at_epmd, [resolver: :erl_epmd, port: nil, started_by: :mix], "#{@mix_flag}. #{@or_epmd}"},
     {@at_epmd, [resolver: :erl_epmd, port: nil], "#{@release_flag}. #{@or_epmd}"},
@@ -93,10 +93,12 @@ defmodule NativeGossip.Diagnosis.Advice do
     {@of_names, [resolver: :erl_epmd], @release_flag},
     {:name_unresolved, [resolver: {:not, [nil, NativeGossip.Epmd]}],
      "For the option resolve, {resolver} has to delegate address_please/3 to NativeGossip.Epmd"},
+    {:name_elsewhere, [fixed_host?: true],
+     "If both addresses belong to its host, check the firewalls and the route to {address}. Otherwise correct the address in its name"},
     {@of_names, [fixed_host?: true, name_kind: :short],
      "Give that node its host's name instead of {host}"},
     {@of_names, [fixed_host?: true, heard?: true],
-     "Give that node an address that leads to it, as in RELEASE_NODE={name}@{heard_from}"},
+     "Give that node its host's address instead of {host}"},
     {:name_unresolved, [resolver: NativeGossip.Epmd, heard?: true],
      "Its heartbeats don't prove an address, as behind NAT. Give {host} its address in the DNS, or #{@by_address}. #{other_names()}"},
     {@of_names, [same_host?: true, name_kind: :long],
@@ -113,8 +115,8 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:host_unreachable, [heard?: true, on_link?: true, reason: :ehostunreach, seeds?: false],
      "Check its firewall, and whether it answers ARP (`ip neigh`). If the network drops broadcasts on the way to it, list all hosts in the option seeds"},
     {:host_unreachable, [heard?: true], "Check the firewalls, then the route"},
-    {:port_filtered, [heard?: true, ports_pinned?: false],
-     "Pin the port with -kernel inet_dist_listen_min 4370 inet_dist_listen_max 4379 in rel/vm.args.eex. " <>
+    {:port_filtered, [heard?: true, ports_pinned?: false, fixed_port?: {:not, true}],
+     "Pin the port with the VM flags -kernel inet_dist_listen_min 4370 inet_dist_listen_max 4379. " <>
        "Then open that TCP range in the firewalls, for the cluster's network"},
     {[:epmd_filtered, :port_filtered], [heard?: true],
      "Open this TCP port in the firewalls, for the cluster's network"},
@@ -133,7 +135,7 @@ defmodule NativeGossip.Diagnosis.Advice do
     {[:fell_silent, :hears_nobody, :heard_by_nobody, :one_way, :not_heard],
      [loopback_only?: true], "Check that no node is frozen, and that each one's strategy runs"},
     {[:hears_nobody, :one_way, :not_heard], [seeds?: true],
-     "#{@shared_port}. Otherwise check the receiver's firewall. #{tcp_first()}"},
+     "Check the receiver's firewall. #{tcp_first()}. #{@shared_port}"},
     {:apart, [seeds?: true], "Check that the seeds of one lead to the other. #{@shared_port}"},
     {:fell_silent, [by_seeds?: true],
      "Check that the node isn't frozen or cut off. #{@shared_port}"},
@@ -182,7 +184,7 @@ defmodule NativeGossip.Diagnosis.Advice do
      "Remove it. It is unnecessary, because nodes meet even if their clocks differ"},
     {[option: :config], "Move the options in it up one level. #{may_split()}"},
     {[holds_options: true],
-     "If it holds a topology, replace it with the options inside its config. #{may_split()}"},
+     "If it is a topology, only keep the options inside its config. #{may_split()}"},
     {[suggestion: :secret, secret?: true], "Remove it, since the option secret is set"},
     {[suggestion: :seeds, seeds?: true], "Remove it, since the option seeds is set"},
     {[suggestion: :resolve, resolve?: true], "Remove it, since the option resolve is on"},

@@ -3,7 +3,7 @@ defmodule NativeGossip.Diagnosis.Caveats do
   # Users follow advice node by node, in a cluster that runs. So a risky action comes with the safe way, or its cost.
 
   @spec splits() :: String.t()
-  def splits, do: "A rolling change of this splits a running cluster"
+  def splits, do: "That change splits a running cluster if you make it node by node"
 
   @spec may_split() :: String.t()
   def may_split,
@@ -24,6 +24,6 @@ defmodule NativeGossip.Diagnosis.Caveats do
   @doc "A node that is heard but can't be dialled makes `global` cut others."
   @spec tcp_first() :: String.t()
   def tcp_first do
-    ~S|Open the TCP ports of epmd and the distribution first, then UDP port {udp_port} (see "Prepare the network" in the manual)|
+    ~S|For the cluster's network only, open the TCP ports of epmd and the distribution first, then UDP port {udp_port} (see "Prepare the network" in the manual)|
   end
 end

@@ -76,7 +76,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "heartbeats from {source} have another cluster label than this node, which has {cluster}",
      "If the sender belongs to this cluster, give both nodes the same cluster option, or none. #{left_out()}"},
     {:filtered, :info,
-     "heartbeats from {source} have a node name that the option allow ({allow}) doesn't match",
+     "heartbeats from {source} have a node name that doesn't match the option allow ({allow})",
      "If the sender belongs to this cluster, add a pattern for it"},
     {:over_limit, :info, "packets from {source} are too long, or bring too many new node names",
      "If the names are real, raise max_peers"}
@@ -110,7 +110,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:epmd_refused, :warning, "epmd's port {epmd} refuses connections",
      "Run `epmd -names` on that host. If epmd answers there, check the firewalls"},
     {:epmd_filtered, :warning, "epmd's port {epmd} didn't answer within {timeout_ms}",
-     "Check that the host is up, then that the firewalls let TCP to this port through"},
+     "Check that the host is up, then open this TCP port in the firewalls, for the cluster's network"},
     {:epmd_silent, :warning,
      "epmd at {epmd} accepted the connection, but didn't answer within {timeout_ms}",
      "Run `epmd -names` on that host. If it hangs too, restart epmd: nodes register again by themselves"},
@@ -125,7 +125,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "Check the firewalls, and that the node listens on this address (inet_dist_use_interface)"},
     {:port_filtered, :warning,
      "its distribution port {endpoint} didn't answer within {timeout_ms}",
-     "Check that the firewalls let TCP to this port through, then that the node isn't suspended"},
+     "Open this TCP port in the firewalls, for the cluster's network. If it is open, check that the node isn't suspended"},
     {:silent, :warning,
      "{endpoint} accepted the connection, but didn't answer within {timeout_ms}",
      "Check whether the node is suspended (`ps` shows state T). #{@overload}"},
@@ -147,7 +147,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "If it already calls :net_kernel.allow/1, add this node there: a first call would shut out all others. " <>
        "Otherwise this node's OTP is too old for it"},
     {:cookie, :warning, "the nodes have different cookies",
-     "Give both nodes the same cookie, in which whitespace counts. #{left_out()}"},
+     "Give both nodes the same cookie, in which quotes and whitespace count. #{left_out()}"},
     {:kept_apart, :warning,
      "`global` cuts connections because of {pair}: one of them keeps restarting, or they can't reach each other",
      "Read the status of both, and check whether one of them crashes. If one is a console or a tool, start it with --hidden"},
@@ -170,8 +170,7 @@ defmodule NativeGossip.Diagnosis.Table do
   ]
 
   @network [
-    {:seeds_silent, :warning,
-     "no other node is heard, and seeds don't answer, including {some}",
+    {:seeds_silent, :warning, "no other node is heard, and seeds don't answer, including {some}",
      "If a node runs there, check the provider's firewall. #{tcp_first()}. " <>
        "A seed also stays silent if the secret or the label differs, which only its own log shows"},
     {:no_answer, :warning, "{node} didn't answer within {timeout_ms}",
@@ -254,7 +253,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:local_only, :warning,
      "there is no secret, so no nodes on other hosts or in other containers are found",
      "Give all nodes the same secret, and restart those on one host together. If the cluster will never leave this host, " <>
-       "multicast_if: \"127.0.0.1\" ends this warning, but keeps other hosts out even with a secret"},
+       "multicast_if: \"127.0.0.1\" ends this warning, but keeps other hosts out even with a secret, unless they are seeds"},
     {:no_seeds, :info,
      "this node runs on Kubernetes without seeds, so it may only find the pods on its own host",
      "Set the option seeds to the name of a headless service"},
@@ -271,9 +270,9 @@ defmodule NativeGossip.Diagnosis.Table do
      "Check that its variable or file doesn't contain other output of a command. #{in_rounds()}"},
     {:secret_documented, :warning,
      "a secret comes from a published example, or is the text of a shell command or variable",
-     "Generate one with `mix native_gossip.gen.secret`. #{in_rounds()}"},
+     "Use the output of `openssl rand -hex 32`. #{in_rounds()}"},
     {:secret_short, :warning, "a secret is shorter than 16 bytes, so it can be guessed offline",
-     "Generate one with `mix native_gossip.gen.secret`. #{in_rounds()}"},
+     "Use the output of `openssl rand -hex 32`. #{in_rounds()}"},
     {:cookie_unexpanded, :warning,
      "the cookie is the text of a shell command or variable, so anyone can guess it",
      "An env file doesn't run commands, so put the output in RELEASE_COOKIE instead. #{splits()}"},

@@ -9,7 +9,7 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
 
   @secret "the secret of this test"
 
-  @facts %{host: "garage", name: "app", heard_from: {10, 0, 0, 6}, option: :colour}
+  @facts %{host: "garage", address: {10, 0, 0, 6}, option: :colour}
 
   defp setup_of(config) do
     options = Options.validate!(config, :lan)
@@ -84,7 +84,8 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
     for {setup, code, fix} <- all do
       if setup.transport == :tls, do: refute(fix =~ ~r/inet6?_tcp/)
       if setup.ports_pinned?, do: refute(fix =~ "inet_dist_listen_min")
-      if setup.started_by == :release, do: refute(fix =~ "_build/dev")
+      if setup.started_by == :release, do: refute(fix =~ ~r"_build/dev|`mix ")
+      if setup.started_by == :mix, do: refute(fix =~ "vm.args")
       if setup.os != :nt, do: refute(fix =~ "Windows")
 
       if setup.loopback_only? and code in [:alone, :no_echo, :fell_silent],
@@ -103,7 +104,7 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
 
   test "advice that changes a shared setting names the safe way or the cost", %{all: all} do
     changes =
-      ~r/start (all nodes|them) with|gen\.secret|trim|all nodes a secret|own cookie|set RELEASE_COOKIE|set an IPv6 group|name each node|output in RELEASE_COOKIE/i
+      ~r/start (all nodes|them) with|openssl|trim|all nodes a secret|own cookie|set RELEASE_COOKIE|set an IPv6 group|name each node|output in RELEASE_COOKIE/i
 
     risky = for {_setup, _code, fix} <- all, fix =~ changes, uniq: true, do: fix
     assert risky != []
@@ -116,6 +117,27 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
 
     for {setup, _code, fix} <- opening,
         do: assert(fix =~ ~r/TCP.* first, then UDP port #{setup.udp_port}/)
+  end
+
+  test "advice that opens a port limits it to the cluster's network", %{all: all} do
+    opening = for {_, _, fix} <- all, fix =~ ~r/open (th|TCP)|let .*through/i, uniq: true, do: fix
+
+    assert opening != []
+    assert Enum.reject(opening, &(&1 =~ "cluster's network")) == []
+  end
+
+  test "what a firewall can cause leads to the firewall, before any change of the nodes" do
+    for {code, facts} <- [
+          name_elsewhere: [fixed_host?: true, heard?: true],
+          epmd_filtered: [family: :inet, ipv6?: true],
+          port_filtered: [fixed_port?: true, heard?: true],
+          seeds: [posix: :econnrefused],
+          one_way: []
+        ] do
+      advice = fix(code, facts, %Setup{seeds?: true, name_kind: :long})
+      assert [before, _after] = String.split(advice, "firewall", parts: 2)
+      refute before =~ ~r/name|proto_dist|pin|share/i
+    end
   end
 
   test "where two nodes differ, the advice says which one to change", %{all: all} do
@@ -146,7 +168,7 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
   test "a new name is of the kind that the node has" do
     for {code, facts} <- [twin: [], name_loopback: [fixed_host?: true, heard?: true]] do
       advice = &fix(code, facts, %Setup{loopback_name?: true, name_kind: &1})
-      assert advice.(:long) =~ ~r/RELEASE_NODE=app@10\.0\.0\.\d/
+      assert advice.(:long) =~ "host's address"
       refute advice.(:long) =~ "host's name"
       assert advice.(:short) =~ "host's name"
       refute advice.(:short) =~ "address"

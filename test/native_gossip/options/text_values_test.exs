@@ -92,8 +92,8 @@ defmodule NativeGossip.Options.TextValuesTest do
   test "options on the wrong level are to be moved, and aren't shown" do
     for {key, advice} <- [
           config: "up one level",
-          topologies: "replace it with the options",
-          lan: "If it holds a topology"
+          topologies: "only keep the options",
+          lan: "If it is a topology"
         ] do
       assert [warning] = warnings([{key, @secret}])
       assert warning =~ advice
