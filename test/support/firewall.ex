@@ -28,6 +28,21 @@ defmodule NativeGossip.Test.Firewall do
     end
   end
 
+  @doc "The same rules, changed for IPv6 as the manual says."
+  @spec ipv6_rules(group :: String.t()) :: [String.t()]
+  def ipv6_rules(group) do
+    changes = %{
+      " ip " => " ip6 ",
+      "10.77.0.0/24" => "fd00:77::/64",
+      "233.252.1.32" => group,
+      "igmp" => "ipv6-icmp"
+    }
+
+    rules = for rule <- rules(), do: String.replace(rule, Map.keys(changes), &changes[&1])
+    udp = Enum.filter(rules, &(&1 =~ ~r/saddr.*udp/))
+    rules ++ Enum.map(udp, &String.replace(&1, "fd00:77::/64", "fe80::/10"))
+  end
+
   @spec add(Host.t(), rule :: String.t()) :: :ok
   def add(host, rule), do: Namespace.run(host.enter, ["nft", rule])
 

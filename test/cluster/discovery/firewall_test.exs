@@ -31,6 +31,21 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
     end)
   end
 
+  test "the child forms its cluster behind them over IPv6, with the manual's changes", %{
+    network: network
+  } do
+    hosts = Enum.map(1..3, &Lan.host(network, &1, family: :inet6))
+
+    for host <- hosts do
+      Firewall.close(host, [:input, :output])
+      Enum.each(Firewall.ipv6_rules("ff02::4747"), &Firewall.add(host, &1))
+    end
+
+    form_and_restart(hosts, fn host ->
+      host |> Lan.room(args: Firewall.pinned_ports()) |> Lan.child(multicast_addr: "ff02::4747")
+    end)
+  end
+
   test "the child forms its cluster behind them by seeds, and another network reaches no port", %{
     network: network
   } do
