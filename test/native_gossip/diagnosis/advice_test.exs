@@ -140,6 +140,11 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
     end
   end
 
+  test "a filtered port may be one from a heartbeat, so IPv4 isn't known to work" do
+    facts = [heard?: true, family: :inet, ipv6?: true]
+    assert fix(:port_filtered, facts, %Setup{}) =~ "-proto_dist inet6_tcp"
+  end
+
   test "where two nodes differ, the advice says which one to change", %{all: all} do
     codes = ~w(undecryptable signature cluster cookie name_form name_forms tls_here tls_there)a
 
