@@ -149,7 +149,7 @@ defmodule NativeGossip.StatusTest do
       start(port, cluster: "blue")
       status = NativeGossip.status(:lan)
       older = Map.drop(status, [:cluster, :seeds])
-      assert Enum.reject(lines(status), &(&1 =~ ~r/^  (cluster|seeds) /)) == lines(older)
+      assert String.replace("#{status}", ~r/\n  (cluster|seeds) .*/, "") == "#{older}"
       assert json?(Status.to_map(older))
     end
 
