@@ -35,18 +35,18 @@ defmodule NativeGossip.Diagnosis.Snapshot do
       ])
 
     with {:ok, reading} <- Loop.ask(entry, &read(&1, wanted)) do
-      reading = update_in(reading.status.problems, &without_uncalled(&1, entry))
-      {:ok, new(reading, entry.topology, entry.options, warnings, Entry.note(entry, :seeds))}
+      seeds = Entry.note(entry, :seeds)
+      reading = update_in(reading.status.problems, &without_uncalled(&1, seeds))
+      {:ok, new(reading, entry.topology, entry.options, warnings, seeds)}
     end
   end
 
   # A name server may only give some of a name's records. So with a host name as a seed, a peer whose multicast never came
   # only has to be heard while its address is among the seeds.
-  defp without_uncalled(problems, entry) do
-    case Entry.note(entry, :seed_addresses) do
-      [] -> problems
-      called -> Enum.reject(problems, &uncalled?(&1, called))
-    end
+  defp without_uncalled(problems, seeds) do
+    name_resolved? = Enum.any?(seeds, &(is_binary(&1.host) and &1.addresses != []))
+    called = Enum.flat_map(seeds, & &1.addresses)
+    if name_resolved?, do: Enum.reject(problems, &uncalled?(&1, called)), else: problems
   end
 
   defp uncalled?(%{problem: :fell_silent, in_group: false, peer: peer}, called) do

@@ -45,7 +45,7 @@ defmodule NativeGossip.Topology.Entry do
 
   @type role :: :loop | :reporter | :watchdog | :prober
 
-  @type subject :: :seeds | :seed_warnings | :seed_addresses | :socket_limits | :mnesia_apart
+  @type subject :: :seeds | :seed_warnings | :socket_limits | :mnesia_apart
 
   @doc "Creates the entry of the calling strategy."
   @spec new(State.t(), Native.t(), Options.t(), [Event.t()]) :: t

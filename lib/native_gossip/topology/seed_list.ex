@@ -106,11 +106,6 @@ defmodule NativeGossip.Topology.SeedList do
     |> Enum.reject(&(&1 == []))
   end
 
-  @doc "The addresses that get heartbeats, once a host name has resolved. Otherwise an empty list."
-  @spec called(t) :: [:inet.ip_address()]
-  def called(list) when list.addresses == %{}, do: []
-  def called(list), do: for({address, _port} <- Enum.concat(targets(list)), do: address)
-
   @doc "Each seed as it was given, with the addresses that it stands for."
   @spec describe(t) :: [%{host: term, port: :inet.port_number(), addresses: [:inet.ip_address()]}]
   def describe(list) do

@@ -48,7 +48,6 @@ defmodule NativeGossip.Topology.Seeds do
     warnings = SeedList.warnings(list)
     Entry.put_note(entry, :seed_warnings, warnings)
     Entry.put_note(entry, :seeds, SeedList.describe(list))
-    Entry.put_note(entry, :seed_addresses, SeedList.called(list))
 
     case List.keyfind(warnings, :seeds_cut, 0) do
       nil -> state
