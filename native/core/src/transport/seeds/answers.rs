@@ -24,8 +24,9 @@ pub(super) struct Answer {
     has_left: bool,
 }
 
+/// What decides, for all seeds together, whether silence is a fault.
 #[derive(Default)]
-pub(super) struct Silence {
+pub(super) struct Alarm {
     alone_since: Option<Time>,
     /// Our own heartbeat has come back from an address that is no seed.
     has_returned_by_nat: bool,
@@ -68,7 +69,7 @@ impl Seeds {
     /// A heartbeat that we sent to a seed has come back from this address.
     pub(in crate::transport) fn returned(&mut self, source: IpAddr) {
         self.answered(source);
-        self.silence.has_returned_by_nat |= !self.has(source);
+        self.alarm.has_returned_by_nat |= !self.has(source);
     }
 
     /// The seeds at which a peer was heard within this time.
@@ -85,10 +86,10 @@ impl Seeds {
         is_alone: bool,
         is_ours: impl Fn(IpAddr) -> bool,
     ) -> Option<Event> {
-        self.silence.alone_since = is_alone.then(|| self.silence.alone_since.unwrap_or(now));
-        let is_due = self.silence.alone_since.is_some_and(|since| now >= since + FAULT_AFTER);
+        self.alarm.alone_since = is_alone.then(|| self.alarm.alone_since.unwrap_or(now));
+        let is_due = self.alarm.alone_since.is_some_and(|since| now >= since + FAULT_AFTER);
         let present = if is_due { self.silence_fault(now, is_ours) } else { None };
-        super::change_of(&mut self.silence.fault, present)
+        super::change_of(&mut self.alarm.fault, present)
     }
 
     fn silence_fault(&self, now: Time, is_ours: impl Fn(IpAddr) -> bool) -> Option<Fault> {
@@ -103,7 +104,7 @@ impl Seeds {
         let silent: Vec<_> = self.seeds.iter().enumerate().filter(is_silent).collect();
 
         // Behind NAT, one of the seeds is this node, and we can't tell which.
-        let is_among_them = self.silence.has_returned_by_nat
+        let is_among_them = self.alarm.has_returned_by_nat
             && !self.seeds.iter().any(|seed| is_ours(seed.address.ip()));
         (silent.len() > usize::from(is_among_them)).then(|| Fault::SeedsSilent {
             some: silent.iter().take(NAMED_IN_FAULT).map(|(_, seed)| seed.address).collect(),
