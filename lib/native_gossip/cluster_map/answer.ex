@@ -98,7 +98,7 @@ defmodule NativeGossip.ClusterMap.Answer do
     |> Enum.map(&Status.refusal(&1, status))
   end
 
-  @doc "The parts of a node's setup that a comparison's advice depends on. What an older version leaves out is as in `like`."
+  @doc "The parts of a node's setup that a comparison's advice depends on. `like` fills in what an older version leaves out."
   @spec setup(t | nil, like :: Setup.t()) :: Setup.t()
   def setup(nil, like), do: like
 

@@ -79,7 +79,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
     network: network
   } do
     [stranger, hub | spokes] = Lan.beams(network, 1..4)
-    Lan.join(stranger, allow: "nobody@*", heartbeat_interval: 10)
+    Lan.join(stranger, allow: "no_match@*", heartbeat_interval: 10)
 
     # The hub has three seconds to be heard, so it is ready, but silent.
     Lan.join(hub, allow: ["n2@*", "n3@*", "n4@*"])
