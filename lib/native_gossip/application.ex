@@ -3,7 +3,7 @@ defmodule NativeGossip.Application do
   use Application
 
   alias NativeGossip.Telemetry
-  alias NativeGossip.Repair.GlobalGuard
+  alias NativeGossip.Repair.{GlobalGuard, Settled}
   alias NativeGossip.Topology.LogFilter
 
   @impl true
@@ -13,7 +13,7 @@ defmodule NativeGossip.Application do
     :ok = Telemetry.attach_log()
     _ = LogFilter.add()
 
-    Supervisor.start_link([NativeGossip.Diagnosis.Witness, GlobalGuard],
+    Supervisor.start_link([NativeGossip.Diagnosis.Witness, GlobalGuard, Settled],
       strategy: :one_for_one,
       name: __MODULE__
     )

@@ -84,9 +84,13 @@ defmodule NativeGossip.Test.Global do
 
   @doc "Makes a node's `global` show one more field in its state, as that of a later OTP might."
   @spec change_layout(Beam.t()) :: :ok
-  def change_layout(beam) do
+  def change_layout(beam), do: intercept(beam, {__MODULE__, :proxy, []})
+
+  @doc "Starts a process that gets the messages for a node's `global`. Its first argument is the real server."
+  @spec intercept(Beam.t(), {module, atom, [term]}) :: :ok
+  def intercept(beam, {module, function, arguments}) do
     server = Beam.call(beam, Process, :whereis, [:global_name_server])
-    proxy = Beam.call(beam, Kernel, :spawn, [__MODULE__, :proxy, [server]])
+    proxy = Beam.call(beam, Kernel, :spawn, [module, function, [server | arguments]])
     true = Beam.call(beam, Process, :unregister, [:global_name_server])
     true = Beam.call(beam, Process, :register, [proxy, :global_name_server])
     :ok

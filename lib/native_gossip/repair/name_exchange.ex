@@ -44,9 +44,11 @@ defmodule NativeGossip.Repair.NameExchange do
 
   defp our_side(peer), do: side(Global.view(node()), peer)
 
-  defp side(nil, _peer), do: %{state: :done, id: nil, locker: nil}
+  @doc "The side of a view's node in its exchange with a peer."
+  @spec side(Global.view() | nil, peer :: node) :: side
+  def side(nil, _peer), do: %{state: :done, id: nil, locker: nil}
 
-  defp side(view, peer) do
+  def side(view, peer) do
     state = Map.get(view.exchanges, peer, :forgotten)
     %{state: state, id: view.connections[peer], locker: view.locker}
   end
@@ -59,9 +61,24 @@ defmodule NativeGossip.Repair.NameExchange do
     Enum.empty?(before) or counts_agree?(owners, before, Global.counts(peer, owners))
   end
 
+  @doc "Whether this node has a peer's names, and will keep them. This waits for the peer's answer."
+  @spec settled?(node, ours :: side) :: boolean
+  def settled?(peer, ours) do
+    with {:stalled, stall} <- progress(peer, ours, nil),
+         {:stalled, stall} <- progress(peer, ours, stall) do
+      # It isn't this node's problem if only the peer lacks names.
+      Keyword.keys(stall.ends) == [:done, :done] and Enum.empty?(owned(stall.lost, peer))
+    else
+      progress -> progress == :done
+    end
+  end
+
   @doc """
   Asks a peer how far the exchange is, and waits for its answer. Names come and go, so after an `earlier` stall, only
   those count as lost that were lost then too.
+
+  Our own side can't tell: it may be done, and still delete the peer's names when a late answer to its greeting arrives.
+  The peer is only done once it has sent that answer, so our names are read again after the peer's side.
   """
   @spec progress(node, ours :: side, earlier :: stall | nil) :: progress
   def progress(_peer, %{locker: nil}, _earlier), do: :done

@@ -1,0 +1,181 @@
+defmodule NativeGossip.Repair.SettledTest.Case do
+  @moduledoc "What `Await` promises about `global`'s names. A repair takes seconds, so several modules run concurrently."
+  use ExUnit.CaseTemplate
+
+  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Lan, OsProcess}
+  alias NativeGossip.Test.Global
+
+  using do
+    quote do
+      import NativeGossip.Repair.SettledTest.Case
+
+      alias NativeGossip.Dev.{Await, Beam, OsProcess}
+      alias NativeGossip.Test.{Global, LateGreeting}
+
+      @moduletag :slow
+    end
+  end
+
+  setup do
+    epmd = Epmd.start_link(address: "127.0.0.1")
+    [new, owner, third] = for name <- ~w(new owner third), do: Global.start(epmd, name)
+    Global.connect(owner, third)
+    Global.await_sync([owner, third])
+    :yes = Global.register(owner, :singleton)
+    %{new: new, owner: owner, third: third, beams: [new, owner, third]}
+  end
+
+  # Each topology has its own port, so only the tests connect nodes.
+  def guard(beam), do: Lan.join(beam, port: FreePort.udp(), multicast_if: "127.0.0.1")
+
+  def join(%{new: new, third: third, beams: beams}) do
+    Global.connect(new, third)
+    Global.await_sync(beams)
+  end
+
+  def names_missing?(beam, timeout) do
+    {:ok, seen} = Beam.call(beam, NativeGossip, :await, [:lan, [nodes: 2, timeout: timeout]])
+    seen.names_missing
+  end
+
+  def start_child(beam, timeout) do
+    options = [nodes: 2, timeout: timeout, on_timeout: :fail]
+    Beam.call(beam, NativeGossip.Await, :start_link, [options])
+  end
+
+  def freeze(beam) do
+    OsProcess.freeze(beam.os_pid)
+    on_exit(fn -> OsProcess.kill(beam.os_pid) end)
+  end
+
+  # A connection counts as old after 5 s.
+  def let_connections_age do
+    began = System.monotonic_time(:millisecond)
+    age = fn -> System.monotonic_time(:millisecond) - began end
+    Await.until("the connections are old", age, &(&1 > 5_500))
+  end
+
+  def count_calls(beam, function) do
+    1 = Beam.call(beam, :erlang, :trace_pattern, [function, true, [:call_count]])
+    fn -> elem(Beam.call(beam, :erlang, :trace_info, [function, :call_count]), 1) end
+  end
+end
+
+for slow <- [:server, :link] do
+  defmodule Module.concat(NativeGossip.Repair.SettledTest, Macro.camelize("slow_#{slow}")) do
+    use NativeGossip.Repair.SettledTest.Case, async: true
+
+    @slow slow
+
+    for guarded <- [[:new], [:new, :owner, :third]] do
+      test "Await passes with a late greeter's names, with a guard on #{inspect(guarded)}",
+           context do
+        %{new: new, owner: owner, third: third} = context
+        Enum.each(unquote(guarded), &guard(context[&1]))
+        LateGreeting.join(new, owner, third, @slow)
+        assert Global.owner(new, :singleton) == owner.name
+        assert names_missing?(new, 200)
+
+        child =
+          Task.async(fn -> {start_child(new, 100_000), Global.register(new, :singleton)} end)
+
+        LateGreeting.answer(owner, @slow)
+        assert Task.await(child, :infinity) == {:ignore, :no}
+        assert Global.owner(new, :singleton) == owner.name
+      end
+    end
+
+    test "without a repair, the result says whether the names are missing", context do
+      %{new: new, owner: owner, third: third, beams: beams} = context
+      LateGreeting.join(new, owner, third, @slow)
+      LateGreeting.answer(owner, @slow)
+      Global.await_sync(beams)
+
+      missing? = names_missing?(new, 3_000)
+      assert missing? == (Global.owner(new, :singleton) == nil)
+      assert missing? or not LateGreeting.loses_names?()
+    end
+  end
+end
+
+defmodule NativeGossip.Repair.SettledTest.Frozen do
+  use NativeGossip.Repair.SettledTest.Case, async: true
+
+  test "a peer that has answered once may freeze, until it reconnects", context do
+    %{new: new, owner: owner, beams: beams} = context
+    join(context)
+    assert start_child(new, 60_000) == :ignore
+
+    freeze(owner)
+    refute names_missing?(new, 3_600_000)
+    OsProcess.signal(owner.os_pid, "CONT")
+
+    # `global` takes all of the node's connections down with the first.
+    Beam.call(new, :global, :disconnect, [])
+    Await.until("both have noticed", fn -> Beam.connected(owner) end, &(new.name not in &1))
+    Enum.each(beams -- [new], &Global.connect(new, &1))
+    Global.await_sync(beams)
+    Global.drop_names(new, owner)
+    assert names_missing?(new, 200)
+  end
+
+  test "the first health check doesn't wait for a frozen peer either", context do
+    join(context)
+    let_connections_age()
+    freeze(context.owner)
+    for _check <- 1..2, do: refute(names_missing?(context.new, 3_600_000))
+  end
+end
+
+defmodule NativeGossip.Repair.SettledTest.Old do
+  use NativeGossip.Repair.SettledTest.Case, async: true
+
+  test "the child waits for a silent peer, however old the connection is", context do
+    join(context)
+    let_connections_age()
+    freeze(context.owner)
+
+    assert {:error, {:cluster_incomplete, %{names_missing: true}}} = start_child(context.new, 300)
+  end
+
+  test "a peer that has been silent since it was first asked doesn't settle with age", context do
+    join(context)
+    freeze(context.owner)
+    assert names_missing?(context.new, 0)
+    let_connections_age()
+    assert names_missing?(context.new, 300)
+  end
+end
+
+defmodule NativeGossip.Repair.SettledTest.Healthy do
+  use NativeGossip.Repair.SettledTest.Case, async: true
+
+  test "a peer is asked once for each connection", %{new: new, owner: owner} = context do
+    join(context)
+    questions = count_calls(owner, {:global, :info, 0})
+    assert start_child(new, 60_000) == :ignore
+    for _check <- 1..3, do: refute(names_missing?(new, 0))
+    assert questions.() == 1
+  end
+
+  test "names that come and go don't hold it up", %{new: new, owner: owner} = context do
+    join(context)
+    Beam.call(owner, Kernel, :spawn, [Global, :flicker, [:job]])
+    for beam <- context.beams, do: Beam.call(beam, Kernel, :spawn, [Global, :churn, []])
+    assert start_child(new, 60_000) == :ignore
+  end
+
+  test "a peer that lacks this node's names doesn't hold it up", context do
+    join(context)
+    Global.drop_names(context.new, context.owner)
+    refute names_missing?(context.owner, 60_000)
+  end
+
+  test "it also works while the application is stopped", %{new: new, owner: owner} = context do
+    :ok = Beam.call(new, Application, :stop, [:native_gossip])
+    join(context)
+    refute names_missing?(new, 60_000)
+    Global.drop_names(new, owner)
+    assert names_missing?(new, 200)
+  end
+end
