@@ -20,7 +20,8 @@ const ANSWERED_WITHIN: Duration = HEAD_START.saturating_mul(2);
 
 pub(super) struct Stock {
     is_welcome: bool,
-    has_label: bool,
+    /// A label or `allow` keeps some nodes out, which a copy would invite.
+    is_selective: bool,
     /// Until then, a stock node counts as present.
     present_until: Time,
     /// From then on, having no peer means that no node of ours is listening.
@@ -31,7 +32,7 @@ impl Stock {
     pub(super) fn new(config: &Config) -> Self {
         Self {
             is_welcome: config.authentication == Authentication::Compatible,
-            has_label: config.cluster.is_some(),
+            is_selective: config.cluster.is_some() || !config.allow.is_empty(),
             present_until: Time::ZERO,
             unanswered_from: Time::ZERO,
         }
@@ -49,10 +50,9 @@ impl Stock {
         self.unanswered_from = now + ANSWERED_WITHIN;
     }
 
-    /// A stock node never answers, so a node that is alone sends copies without having heard one. It doesn't if it has a
-    /// label: a copy has none, and would let it into other clusters.
+    /// A stock node never answers, so a node that is alone sends copies without having heard one.
     pub(super) fn needs_copies(&self, now: Time, is_alone: bool) -> bool {
-        let may_be_unheard = is_alone && !self.has_label && now >= self.unanswered_from;
+        let may_be_unheard = is_alone && !self.is_selective && now >= self.unanswered_from;
         self.is_welcome && (now < self.present_until || may_be_unheard)
     }
 }

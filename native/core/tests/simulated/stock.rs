@@ -102,8 +102,9 @@ fn seeds_that_resolve_late_also_have_time_to_answer() {
 }
 
 #[test]
-fn a_node_with_a_label_only_sends_copies_after_it_has_heard_a_stock_node() {
-    for config in [labelled(signing()), labelled(Config::default())] {
+fn a_node_with_a_label_or_allow_only_sends_copies_after_it_has_heard_a_stock_node() {
+    let allowing = Config { allow: vec![Glob::new("stock@*")], ..signing() };
+    for config in [labelled(signing()), labelled(Config::default()), allowing] {
         let mut me = Machine::new("me@here", config.clone(), HERE);
         me.node.set_seeds(at(secs(0)), vec![vec![seed()]]);
         assert_eq!(copies(&me.pass(secs(60))), []);
@@ -152,7 +153,7 @@ fn a_stock_node_that_could_not_read_copies_causes_none() {
 
 #[test]
 fn a_stock_node_that_allow_excludes_gets_no_copies_which_would_make_it_dial() {
-    let config = Config { allow: vec![Glob::new("app@*")], ..labelled(signing()) };
+    let config = Config { allow: vec![Glob::new("app@*")], ..signing() };
     let mut me = Machine::new("app@here", config.clone(), HERE);
     me.hear("10.0.0.3", GROUP, &stock_heartbeat("stock@there", &config));
     assert_eq!(copies(&me.pass(secs(20))), []);
