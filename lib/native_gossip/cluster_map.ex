@@ -15,7 +15,7 @@ defmodule NativeGossip.ClusterMap do
   alias NativeGossip.ClusterMap.{Answer, Findings, Html, Nodes, Survey, Text}
   alias NativeGossip.Diagnosis.{Rules, Table}
   alias NativeGossip.Options.Arguments
-  alias NativeGossip.Output.Json
+  alias NativeGossip.Output.{Json, Older}
 
   @enforce_keys [:topology, :node, :at, :timeout_ms, :nodes]
   defstruct @enforce_keys ++ [findings: []]
@@ -100,11 +100,11 @@ defmodule NativeGossip.ClusterMap do
 
   @doc "Formats the map for a terminal."
   @spec text(t) :: String.t()
-  def text(map), do: Text.text(map)
+  def text(map), do: Text.text(Older.cluster_map(map))
 
   @doc "Formats the map as a self-contained HTML page without scripts."
   @spec html(t) :: String.t()
-  def html(map), do: Html.html(map)
+  def html(map), do: Html.html(Older.cluster_map(map))
 
   @doc "Returns a map that any JSON encoder accepts. `hears` is a list there, and `complete` is added."
   @spec to_map(t) :: map

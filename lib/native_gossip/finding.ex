@@ -1,5 +1,6 @@
 defmodule NativeGossip.Finding do
   alias NativeGossip.Diagnosis.{Advice, Table, Template}
+  alias NativeGossip.Output.Older
   alias NativeGossip.Topology.Setup
 
   @moduledoc """
@@ -72,9 +73,9 @@ defmodule NativeGossip.Finding do
   end
 
   @doc "Returns a finding of a status, a doctor's report or a `NativeGossip.ClusterMap` as the log prints it."
-  @spec sentence(%{:code => term, :seen => term, :fix => term, optional(atom) => term}) ::
-          String.t()
-  def sentence(%{code: code, seen: seen, fix: fix}) do
+  @spec sentence(map) :: String.t()
+  def sentence(finding) do
+    %{code: code, seen: seen, fix: fix} = Older.finding(finding)
     Enum.join(["[#{code}] #{seen}", fix], ". ")
   end
 

@@ -27,7 +27,7 @@ defmodule NativeGossip.Status do
   import NativeGossip.Output.Words
 
   alias NativeGossip.{Finding, Options, Peer}
-  alias NativeGossip.Output.{Json, Seeds}
+  alias NativeGossip.Output.{Json, Older, Seeds}
   alias NativeGossip.Repair.Limits
 
   @fields [
@@ -144,8 +144,8 @@ defmodule NativeGossip.Status do
   """
   @spec to_map(t) :: map
   def to_map(%__MODULE__{} = status) do
-    findings = Enum.map(status.findings, &Map.delete(&1, :facts))
-    Json.plain(%{status | incarnation: hex(status.incarnation), findings: findings})
+    findings = Enum.map(Older.status(status).findings, &Map.delete(&1, :facts))
+    Json.plain(Map.merge(status, %{incarnation: hex(status.incarnation), findings: findings}))
   end
 
   defp hex(nil), do: nil
@@ -154,17 +154,19 @@ defmodule NativeGossip.Status do
   @doc false
   @spec lines(t) :: [String.t(), ...]
   def lines(status) do
+    status = Older.status(status)
+
     sections = [
       node: ["#{status.node || "no name"}"],
-      cluster: cluster(status),
+      cluster: cluster(status.cluster),
       socket: [socket(status.socket)],
       interface: Enum.map(status.memberships, &membership/1),
-      seeds: seeds(status),
+      seeds: Seeds.lines(status),
       heartbeats: [heartbeats(status)],
       packets: [packets(status.counters)],
       refused: Enum.map(Enum.sort(status.last_refused), &refusal(&1, status)),
       signing: signing(status.readiness),
-      accepts: [accepts(status.authentication)],
+      accepts: accepts(status.authentication),
       repairs: repairs(status.repairs_off) ++ Enum.map(status.repair_limits, &Limits.sentence/1),
       finding: Enum.map(status.findings, &"#{&1.level}: #{&1}"),
       see:
@@ -183,17 +185,15 @@ defmodule NativeGossip.Status do
     "#{topology(status.topology)}: #{peers} connected#{unheard(status.unheard)}#{states}#{flags}"
   end
 
-  defp cluster(%{cluster: label}), do: [label(label)]
-  defp cluster(_status_of_an_older_node), do: []
-
-  defp seeds(%{seeds: _seeds} = status), do: Seeds.lines(status)
-  defp seeds(_status_of_an_older_node), do: []
+  defp cluster(:unknown), do: []
+  defp cluster(label), do: [label(label)]
 
   defp unheard([]), do: ""
   defp unheard(nodes), do: " (#{length(nodes)} not heard)"
 
-  defp accepts(:required), do: "only signed heartbeats (authentication: :required)"
-  defp accepts(:compatible), do: "unsigned heartbeats too (authentication: :compatible)"
+  defp accepts(:required), do: ["only signed heartbeats (authentication: :required)"]
+  defp accepts(:compatible), do: ["unsigned heartbeats too (authentication: :compatible)"]
+  defp accepts(:unknown), do: []
 
   defp repairs([]), do: []
   defp repairs(off), do: ["off: #{Enum.join(off, ", ")}"]

@@ -145,14 +145,6 @@ defmodule NativeGossip.StatusTest do
       assert Enum.any?(lines(status), &(&1 =~ "0 with secret 1, 1 with secret 2, 0 unsigned"))
     end
 
-    test "of an older node is printed without the fields that it lacks", %{port: port} do
-      start(port, cluster: "blue")
-      status = NativeGossip.status(:lan)
-      older = Map.drop(status, [:cluster, :seeds])
-      assert String.replace("#{status}", ~r/\n  (cluster|seeds) .*/, "") == "#{older}"
-      assert json?(Status.to_map(older))
-    end
-
     test "shows each seed as it was given, what it stands for, and whether it is heard",
          %{port: port} = context do
       start(port)

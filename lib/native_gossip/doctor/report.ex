@@ -10,7 +10,7 @@ defmodule NativeGossip.Doctor.Report do
 
   alias NativeGossip.{Doctor, Finding, Peer, Status}
   alias NativeGossip.Doctor.{Examination, Findings, Text}
-  alias NativeGossip.Output.Json
+  alias NativeGossip.Output.{Json, Older}
 
   @enforce_keys [:facts, :findings]
   defstruct @enforce_keys ++ [notes: []]
@@ -27,23 +27,30 @@ defmodule NativeGossip.Doctor.Report do
   @doc "Formats the report as text, optionally with colours."
   @spec text(t, ansi? :: boolean) :: String.t()
   def text(%__MODULE__{} = report, ansi? \\ false) do
-    Text.text(report.facts, report.findings, report.notes, ansi?)
+    Text.text(Older.facts(report.facts), report.findings, notes(report), ansi?)
   end
 
   @doc "Formats the report as one line of JSON, with the keys `ok`, `nodes_heard`, `findings`, `notes` and `facts`."
   @spec json(t) :: String.t()
-  def json(%__MODULE__{facts: facts} = report) do
-    nodes = Enum.map(facts.nodes, &Peer.to_map/1)
-    probes = Enum.map(facts.probes, &Map.delete(&1, :facts))
-
+  def json(%__MODULE__{} = report) do
     Json.encode(%{
       ok: report.findings == [],
-      nodes_heard: length(nodes),
+      nodes_heard: length(report.facts.nodes),
       findings: Enum.map(report.findings, &Map.delete(&1, :facts)),
-      notes: Enum.map(report.notes, &Map.delete(&1, :facts)),
-      facts: %{facts | status: Status.to_map(facts.status), nodes: nodes, probes: probes}
+      notes: Enum.map(notes(report), &Map.delete(&1, :facts)),
+      facts: plain(report.facts)
     })
   end
+
+  defp plain(%{status: status} = facts) do
+    nodes = Enum.map(facts.nodes, &Peer.to_map/1)
+    probes = Enum.map(facts.probes, &Map.delete(&1, :facts))
+    %{facts | status: Status.to_map(status), nodes: nodes, probes: probes}
+  end
+
+  # The first version's report has neither a status nor notes.
+  defp plain(facts), do: facts
+  defp notes(report), do: Map.get(report, :notes, [])
 
   defimpl String.Chars do
     def to_string(report), do: @for.text(report)

@@ -7,7 +7,8 @@ defmodule NativeGossip.Output.Seeds do
   @listed 5
 
   @doc "A node without a name, such as the doctor's own, sends nothing to its seeds, so it can't expect to hear them."
-  @spec lines(status :: map) :: [String.t(), ...]
+  @spec lines(status :: map) :: [String.t()]
+  def lines(%{seeds: :unknown}), do: []
   def lines(%{seeds: []}), do: ["none"]
 
   def lines(%{seeds: seeds, socket: %{target: {_group, port}}} = status) do
