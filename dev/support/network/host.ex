@@ -32,8 +32,12 @@ defmodule NativeGossip.Dev.Network.Host do
   programs run.
   """
   @spec with_hosts_file(t, Path.t()) :: t
-  def with_hosts_file(host, file) do
-    bind = ~S(mount --bind "$0" /etc/hosts && exec "$@")
+  def with_hosts_file(host, file), do: with_file(host, file, "/etc/hosts")
+
+  @doc "The same host, whose programs see a file in place of another."
+  @spec with_file(t, Path.t(), replaced :: Path.t()) :: t
+  def with_file(host, file, replaced) do
+    bind = ~s(mount --bind "$0" #{replaced} && exec "$@")
     %{host | enter: host.enter ++ ["unshare", "--mount", "sh", "-c", bind, file]}
   end
 end

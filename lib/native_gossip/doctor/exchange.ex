@@ -11,7 +11,7 @@ defmodule NativeGossip.Doctor.Exchange do
   alias NativeGossip.{Options, Status}
   alias NativeGossip.Doctor.TestSocket
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.SeedList
+  alias NativeGossip.Topology.Dns
 
   # The external format of %{"native_gossip_doctor" => <<kind, tag::128>>}, up to the kind.
   @prefix <<"heartbeat::", 131, ?t, 1::32, ?m, 20::32, "native_gossip_doctor", ?m, 17::32>>
@@ -67,7 +67,7 @@ defmodule NativeGossip.Doctor.Exchange do
     result = %{host: host, address: nil, sent: :ok, arrived: [], received: 0, missing: 0}
 
     with {:ok, [address | _]} <-
-           SeedList.resolve(host, Address.family(options.multicast_addr), &:inet.getaddrs/2),
+           Dns.host(host, Address.family(options.multicast_addr)),
          {:ok, socket} <- TestSocket.open(options) do
       # Each question has a *tag*, which its answer repeats: this id, and the number of the round.
       test_id = :crypto.strong_rand_bytes(15)

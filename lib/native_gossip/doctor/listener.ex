@@ -7,7 +7,7 @@ defmodule NativeGossip.Doctor.Listener do
   alias NativeGossip.Diagnosis.Snapshot
   alias NativeGossip.Doctor.{Exchange, Plan}
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Entry, Loop, SeedList}
+  alias NativeGossip.Topology.{Dns, Entry, Loop, SeedList}
 
   @opaque t :: {:running, Entry.t()} | {:own, Native.t(), Plan.t(), seeds :: [map]}
 
@@ -36,7 +36,7 @@ defmodule NativeGossip.Doctor.Listener do
       SeedList.look_up(
         list,
         Address.family(options.multicast_addr),
-        &:inet.getaddrs/2,
+        &Dns.seed/2,
         @lookup_timeout
       )
 

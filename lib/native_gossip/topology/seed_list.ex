@@ -5,7 +5,7 @@ defmodule NativeGossip.Topology.SeedList do
 
   alias NativeGossip.Options
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.Event
+  alias NativeGossip.Topology.{Dns, Event}
 
   # In ms. At a cold start, a service's DNS name has no address until its first node is ready. So for this long, a name
   # that doesn't resolve is `expected`.
@@ -14,7 +14,6 @@ defmodule NativeGossip.Topology.SeedList do
   defstruct seeds: [], addresses: %{}, failures: %{}
 
   @type target :: {:inet.ip_address(), :inet.port_number()}
-  @type answer :: {:ok, [:inet.ip_address(), ...]} | {:error, term}
 
   @typedoc "`failures` has the names that don't resolve: since when, and the event that says so."
   @type t :: %__MODULE__{
@@ -24,7 +23,7 @@ defmodule NativeGossip.Topology.SeedList do
         }
 
   @doc "Streams `{name, answer}` as the answers come, so that a slow name delays no other."
-  @spec look_up(t, Address.family(), (charlist, Address.family() -> term), timeout) ::
+  @spec look_up(t, Address.family(), (String.t(), Address.family() -> Dns.answer()), timeout) ::
           Enumerable.t()
   def look_up(list, family, resolver, timeout) do
     names = for {host, _port} <- list.seeds, is_binary(host), uniq: true, do: host
@@ -43,44 +42,20 @@ defmodule NativeGossip.Topology.SeedList do
     end)
   end
 
-  @doc "The addresses of a host in this family. The error is `:other_family` if it only has others."
-  @spec resolve(String.t(), Address.family(), (charlist, Address.family() -> term)) :: answer
-  def resolve(name, family, resolver) do
-    case addresses(name, family, resolver) do
-      {:error, :nxdomain} -> {:error, why_unknown(name, family, resolver)}
-      answer -> answer
-    end
+  defp resolve(name, family, resolver) do
+    resolver.(name, family)
   catch
     _kind, reason -> {:error, reason}
   end
 
-  defp why_unknown(name, family, resolver) do
-    case addresses(name, Address.other_family(family), resolver) do
-      {:ok, _addresses} -> :other_family
-      {:error, _reason} -> :nxdomain
-    end
-  end
-
-  defp addresses(name, family, resolver) do
-    case resolver.(String.to_charlist(name), family) do
-      {:ok, found} -> usable(found, family)
-      error -> error
-    end
-  end
-
-  # An IPv6 socket can't reach IPv4-mapped addresses. `Address.parse/1` turns them into IPv4, so the filter drops them.
-  # Name servers rotate their answers, which would look like a change if they weren't sorted.
-  defp usable(found, family) do
-    parsed = for {:ok, address} <- Enum.map(found, &Address.parse/1), uniq: true, do: address
-
-    case Enum.filter(parsed, &(Address.family(&1) == family)) do
-      [] -> {:error, :nxdomain}
-      addresses -> {:ok, Enum.sort(addresses)}
-    end
-  end
-
   @doc "Records the answer for a name, and returns the event that describes it. `peers` are the connected ones."
-  @spec learn(t, name :: String.t(), answer, peers :: [:inet.ip_address()], now_ms :: integer) ::
+  @spec learn(
+          t,
+          name :: String.t(),
+          Dns.answer(),
+          peers :: [:inet.ip_address()],
+          now_ms :: integer
+        ) ::
           {Event.t(), t}
   def learn(list, name, {:ok, addresses}, peers, _now) do
     event = {:seed_resolved, %{name: name, addresses: addresses}}

@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.Seeds do
 
   alias NativeGossip.Native
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Entry, Event, Loop, SeedList, Throttle}
+  alias NativeGossip.Topology.{Dns, Entry, Event, Loop, SeedList, Throttle}
 
   # A resolver only asks its second name server after 5 s, so this leaves time for that one to answer.
   @timeout_ms 10_000
@@ -27,7 +27,7 @@ defmodule NativeGossip.Topology.Seeds do
   @impl true
   def handle_info(:round, %{entry: entry} = state) do
     family = Address.family(entry.options.multicast_addr)
-    answers = SeedList.look_up(state.list, family, &:inet.getaddrs/2, @timeout_ms)
+    answers = SeedList.look_up(state.list, family, &Dns.seed/2, @timeout_ms)
     peers = connected_addresses(entry)
     state = Enum.reduce(answers, state, &learn(&2, &1, peers))
     Process.send_after(self(), :round, SeedList.pause(state.list, peers))

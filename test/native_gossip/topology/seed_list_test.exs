@@ -12,7 +12,7 @@ defmodule NativeGossip.Topology.SeedListTest do
   # Learns the first answer that comes. The name "hangs" never gets one.
   defp answer(list, answer, options \\ []) do
     resolver = fn name, _family ->
-      if name == ~c"hangs", do: Process.sleep(:infinity), else: answer
+      if name == "hangs", do: Process.sleep(:infinity), else: answer || exit(:crash)
     end
 
     answers = SeedList.look_up(list, :inet, resolver, options[:timeout] || :infinity)
@@ -24,19 +24,15 @@ defmodule NativeGossip.Topology.SeedListTest do
     list = list(["hangs", "app:1", "10.0.0.1:1", "app:2"])
     assert SeedList.targets(list) == [[{@app, 1}]]
 
-    assert SeedList.targets(answer(list, {:ok, [@db, @app, @db]})) ==
+    assert SeedList.targets(answer(list, {:ok, [@app, @db]})) ==
              [[{@app, 1}], [{@app, 1}, {@db, 1}], [{@app, 2}, {@db, 2}]]
   end
 
   test "a name that stops resolving keeps its addresses" do
     list = answer(list("app:1"), {:ok, [@app]})
 
-    for {failure, reason} <- [
-          {{:error, :nxdomain}, :nxdomain},
-          {{:ok, []}, :nxdomain},
-          {{:ok, [{0xFD00, 0, 0, 0, 0, 0, 0, 1}]}, :other_family}
-        ] do
-      failed = answer(list, failure)
+    for reason <- [:nxdomain, :other_family] do
+      failed = answer(list, {:error, reason})
       assert SeedList.targets(failed) == [[{@app, 1}]]
       assert [seed_unresolved: %{name: "app", reason: ^reason}] = SeedList.warnings(failed)
 
@@ -68,7 +64,7 @@ defmodule NativeGossip.Topology.SeedListTest do
   end
 
   test "a resolver that hangs or crashes resolves nothing" do
-    assert [seed_unresolved: _] = SeedList.warnings(answer(list("app"), {:ok, :not_a_list}))
+    assert [seed_unresolved: _] = SeedList.warnings(answer(list("app"), nil))
 
     assert [seed_unresolved: %{name: "hangs", reason: :timeout}] =
              SeedList.warnings(answer(list("hangs"), nil, timeout: 1))

@@ -1,0 +1,84 @@
+defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
+  @moduledoc "Seeds whose names only have SRV records, on hosts without multicast."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
+  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.NameServer
+
+  @moduletag :tmp_dir
+
+  @tasks %{{"two.test", :a} => [{10, 77, 0, 2}], {"three.test", :a} => [{10, 77, 0, 3}]}
+
+  setup %{network: network} do
+    hosts = Enum.map(1..3, &Lan.host(network, &1))
+    Enum.each(hosts, &Filter.only_unicast/1)
+    %{hosts: hosts}
+  end
+
+  defp service(name, targets) do
+    Map.put(@tasks, {name, :srv}, for(target <- targets, do: {0, 0, 8080, to_charlist(target)}))
+  end
+
+  defp start(%{hosts: [host | _], tmp_dir: folder}, zone, seeds) do
+    {server, host} = NameServer.start(host, folder, zone)
+    {server, Lan.child(Lan.room(host), seeds: seeds)}
+  end
+
+  defp await_addresses(beam, expected) do
+    addresses = fn ->
+      for seed <- Lan.status(beam).seeds, do: Enum.map(seed.addresses, &elem(&1, 3))
+    end
+
+    Await.until("the seeds are resolved", addresses, &(&1 == expected))
+  end
+
+  test "the records lead to their targets, and are followed when a task is replaced", context do
+    [_here, second, third] = context.hosts
+    {server, beam} = start(context, service("_app._tcp.test", ["two.test"]), "_app._tcp.test")
+    old = Lan.child(Lan.room(second))
+    Mesh.await([beam, old])
+    assert "#{Lan.status(beam)}" =~ "_app._tcp.test: 10.77.0.2 (heard)"
+
+    Beam.crash(old)
+    NameServer.put(server, service("_app._tcp.test", ["three.test"]))
+    Mesh.await([beam, Lan.child(Lan.room(third))])
+  end
+
+  test "a short name is searched for, and a name with addresses needs no SRV query", context do
+    {server, beam} = start(context, service("app.test", ["three.test"]), ["app", "two.test"])
+    await_addresses(beam, [[3], [2]])
+    assert for({"two.test", type} <- NameServer.queries(server), do: type) == [:a]
+  end
+
+  test "a query without an answer costs no other target, and no other seed", context do
+    zone = service("app.test", ["mute.test", "gone.test", "two.test", "."])
+    zone = Map.merge(zone, %{{"mute.test", :a} => :silent, {"slow.test", :srv} => :silent})
+    {_server, beam} = start(context, zone, ["slow.test", "app.test", "three.test"])
+    await_addresses(beam, [[], [2], [3]])
+
+    lines = fn -> Enum.filter(Lan.lines(beam), &(&1 =~ "the seed")) end
+    assert [first | _] = Await.until("all are logged", lines, &(length(&1) >= 3))
+    assert first == "resolved the seed three.test to 10.77.0.3"
+  end
+
+  test "targets in the other family are named as the cause", context do
+    zone =
+      Map.put(service("app.test", ["six.test"]), {"six.test", :aaaa}, [
+        {0xFD00, 0, 0, 0, 0, 0, 0, 1}
+      ])
+
+    {_server, beam} = start(context, zone, "app.test")
+    Await.until("it says so", fn -> "#{Lan.status(beam)}" end, &(&1 =~ "the other IP family"))
+  end
+
+  test "the targets share the limit of 256 addresses", context do
+    targets = for n <- 1..12, do: "t#{n}.test"
+    addresses = for n <- 1..12, do: {{"t#{n}.test", :a}, for(m <- 1..22, do: {10, 77, n, m})}
+
+    {_server, beam} =
+      start(context, Enum.into(addresses, service("app.test", targets)), "app.test")
+
+    Await.until("it warns", fn -> Lan.warnings(beam) end, &(:seeds_cut in &1))
+  end
+end

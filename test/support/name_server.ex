@@ -1,0 +1,67 @@
+defmodule NativeGossip.Test.NameServer do
+  @moduledoc "A name server on the loopback of one host, which only the programs of that host ask."
+
+  alias NativeGossip.Dev.{Beam, Lan}
+  alias NativeGossip.Dev.Network.Host
+
+  @typedoc "The records by name and type. A query for `:silent` ones gets no answer."
+  @type zone :: %{{String.t(), :a | :aaaa | :srv} => [term] | :silent}
+
+  @doc "Returns the VM that runs the server, and the host with a resolver that asks it."
+  @spec start(Host.t(), folder :: Path.t(), zone) :: {Beam.t(), Host.t()}
+  def start(host, folder, zone) do
+    server = Lan.beam(host, name: nil, applications: [])
+    :ok = Beam.call(server, __MODULE__, :listen, [zone])
+
+    file = Path.join(folder, "resolv.conf")
+    File.write!(file, "nameserver 127.0.0.1\nsearch test\n")
+    {server, Host.with_file(host, file, "/etc/resolv.conf")}
+  end
+
+  @spec put(Beam.t(), zone) :: :ok
+  def put(server, zone), do: Beam.call(server, :persistent_term, :put, [__MODULE__, zone])
+
+  @doc "The names and types that were asked for."
+  @spec queries(Beam.t()) :: [{String.t(), atom}]
+  def queries(server),
+    do: for({query} <- Beam.call(server, :ets, :tab2list, [__MODULE__]), do: query)
+
+  @doc false
+  @spec listen(zone) :: :ok
+  def listen(zone) do
+    :persistent_term.put(__MODULE__, zone)
+    :proc_lib.start(__MODULE__, :init, [])
+  end
+
+  @doc false
+  @spec init() :: no_return
+  def init do
+    __MODULE__ = :ets.new(__MODULE__, [:named_table])
+    {:ok, socket} = :gen_udp.open(53, [:binary, ip: {127, 0, 0, 1}, active: false])
+    :proc_lib.init_ack(:ok)
+    serve(socket)
+  end
+
+  defp serve(socket) do
+    {:ok, {address, port, packet}} = :gen_udp.recv(socket, 0)
+    {:ok, message} = :inet_dns.decode(packet)
+    [query] = :inet_dns.msg(message, :qdlist)
+    key = {to_string(:inet_dns.dns_query(query, :domain)), :inet_dns.dns_query(query, :type)}
+    :ets.insert(__MODULE__, {key})
+
+    records = Map.get(:persistent_term.get(__MODULE__), key, [])
+
+    _ =
+      if records != :silent,
+        do: :gen_udp.send(socket, address, port, answer(message, query, records))
+
+    serve(socket)
+  end
+
+  defp answer(message, query, records) do
+    fields = Keyword.take(:inet_dns.dns_query(query), [:domain, :type, :class])
+    answers = for data <- records, do: :inet_dns.make_rr([data: data, ttl: 0] ++ fields)
+    header = :inet_dns.make_header(:inet_dns.msg(message, :header), qr: true, ra: true)
+    :inet_dns.encode(:inet_dns.make_msg(header: header, qdlist: [query], anlist: answers))
+  end
+end
