@@ -81,6 +81,18 @@ fn a_node_that_hears_no_peer_reports_its_seeds_after_15_seconds_until_its_first_
 }
 
 #[test]
+fn a_seed_is_not_heard_from_its_goodbye_until_a_node_is_back_there() {
+    let mut cluster = cloud(2);
+    cluster.set_seeds(0, &[1]);
+    let heard = |c: &Cluster| c.beams[0].node.status(c.moment(0)).heard_seeds;
+    cluster.wait_for("it is heard", secs(6), |c| heard(c) == [seed(1).ip()]);
+    cluster.leave(1);
+    cluster.wait_for("it has left", secs(1), |c| heard(c).is_empty());
+    cluster.start(1, &required());
+    cluster.wait_for("it is back", secs(6), |c| heard(c) == [seed(1).ip()]);
+}
+
+#[test]
 fn a_seed_with_another_secret_is_silent_unless_its_own_packets_arrive() {
     for (their_seeds, faults) in [(&[][..], &[RAISED][..]), (&[0], &[])] {
         let mut cluster = cloud(2);

@@ -72,10 +72,11 @@ impl Seeds {
         self.alarm.has_returned_by_nat |= !self.has(source);
     }
 
-    /// The seeds at which a peer was heard within this time.
+    /// The seeds at which a peer was heard within this time, and hasn't left since.
     pub(in crate::transport) fn heard_within(&self, now: Time, time: Duration) -> Vec<IpAddr> {
         let is_heard = |answer: &Answer| answer.heard_at.is_some_and(|at| now - at <= time);
-        let heard = self.seeds.iter().filter(|seed| is_heard(&seed.answer));
+        let heard =
+            self.seeds.iter().filter(|seed| is_heard(&seed.answer) && !seed.answer.has_left);
         heard.map(|seed| seed.address.ip()).collect()
     }
 
