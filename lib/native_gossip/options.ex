@@ -194,7 +194,10 @@ defmodule NativeGossip.Options do
   end
 
   defp advice(nil), do: "; if it comes from an environment variable, that isn't set"
-  defp advice({:system, _variable}), do: "; read the variable with System.fetch_env!/1"
+
+  defp advice({:system, _variable}),
+    do: "; read the variable with System.fetch_env!/1, in config/runtime.exs"
+
   defp advice({:system, variable, _default}), do: advice({:system, variable})
 
   defp advice(wrong) do

@@ -46,6 +46,7 @@ defmodule NativeGossip.Telemetry do
   | `option`, `suggestion`, `holds_options` | a key of the config, the option that it resembles, and whether its value is a keyword list |
   | `flag` | a flag of the VM |
   | `expected` | whether it is probably harmless, and so only an info: a missing name or secret, a seed that isn't listed yet, or multicast that fails on a node with seeds |
+  | `broadcasts_refused` | whether broadcasts arrived that this node's options don't accept |
   | `heartbeats_arrive` | if ticks timed out, whether the peer was still heard |
   | `loops`, `schedulers` | the number of topologies and of dirty IO schedulers |
   """

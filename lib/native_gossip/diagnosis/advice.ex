@@ -28,6 +28,8 @@ defmodule NativeGossip.Diagnosis.Advice do
   @by_address "name each node by its host's address, with RELEASE_DISTRIBUTION=name and RELEASE_NODE=app@ADDRESS"
   @or_epmd "Without the flag, open epmd's port in the firewalls, for the cluster's network"
 
+  @same_epmd "This node has ERL_EPMD_PORT={epmd_port}. Check that the other one has the same"
+
   # During a blue/green deploy, the two releases on a host share their port.
   @shared_port "Check whether nodes on one host share the UDP port, since only one of them gets a seed's packets"
 
@@ -81,6 +83,10 @@ defmodule NativeGossip.Diagnosis.Advice do
   ]
 
   @connection [
+    {[:epmd_refused, :epmd_filtered], [epmd_port: {:not, [nil, 4369]}],
+     "#{@same_epmd}, then the firewalls. #{left_out()}"},
+    {[:epmd_silent, :name_unregistered], [epmd_port: {:not, [nil, 4369]}],
+     "#{@same_epmd}, then run `epmd -names` on its host. #{left_out()}"},
     {[:name_form, :name_forms], [started_by: :release],
      "Give the nodes the same kind of name: RELEASE_DISTRIBUTION=sname with RELEASE_NODE=app, " <>
        "or RELEASE_DISTRIBUTION=name with RELEASE_NODE=app@ADDRESS. #{left_out()}"},
@@ -118,7 +124,9 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:port_filtered, [heard?: true, ports_pinned?: false, fixed_port?: {:not, true}],
      "Pin the port with the VM flags -kernel inet_dist_listen_min 4370 inet_dist_listen_max 4379. " <>
        "Then open that TCP range in the firewalls, for the cluster's network"},
-    {[:epmd_filtered, :port_filtered], [heard?: true],
+    {:port_filtered, [heard?: true],
+     "Open this TCP port in the firewalls, for the cluster's network. #{same_number()}"},
+    {:epmd_filtered, [heard?: true],
      "Open this TCP port in the firewalls, for the cluster's network"},
     {:other_node, [itself?: true],
      "That is this node. Rootless Podman and Docker hide where packets come from, so #{@by_address}. #{other_names()}"},
@@ -156,7 +164,7 @@ defmodule NativeGossip.Diagnosis.Advice do
      "Without a secret, this node only uses the loopback. Check that another one runs on this machine, with a name and the same port"},
     {:alone, [loopback_only?: true],
      "This node only uses the loopback. To find other hosts, set multicast_if to :all or to the interface that leads to them"},
-    {:alone, [broadcasts_refused?: true],
+    {:alone, [broadcasts_refused: true],
      "Broadcasts with this cluster's label were refused. If their sender belongs to this cluster, give this node the same multicast_addr and broadcast_fallback"},
     {:alone, [dist_family: :inet6, group_family: :inet],
      "This node connects over IPv6, but its heartbeats use IPv4. If the hosts only share IPv6, #{@ipv6_group}. #{splits()}"},

@@ -21,6 +21,10 @@ defmodule NativeGossip.Diagnosis.Caveats do
   @spec left_out() :: String.t()
   def left_out, do: "Only change the node that is left out"
 
+  @doc "Heartbeats and epmd name the port that a node has inside its container."
+  @spec same_number() :: String.t()
+  def same_number, do: "A container's published port must keep its number"
+
   @doc "A node that is heard but can't be dialled makes `global` cut others."
   @spec tcp_first() :: String.t()
   def tcp_first do

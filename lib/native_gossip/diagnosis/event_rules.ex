@@ -53,6 +53,7 @@ defmodule NativeGossip.Diagnosis.EventRules do
   defp observed(:option_warning, fields), do: {fields.warning, fields}
   defp observed(:fault_raised, fields), do: {fields.fault, with_host_facts(fields)}
   defp observed(name, _fields) when name in [:node_unnamed, :node_stopped], do: {:not_alive, []}
+  defp observed(:node_alone, fields), do: {:alone, fields}
   defp observed(:twin_awaited, fields), do: {:twin, Map.put(fields, :waiting, true)}
   defp observed(:peer_unreachable, %{probing: true}), do: nil
   defp observed(:peer_unreachable, fields), do: {:not_connected, fields}

@@ -6,7 +6,7 @@ defmodule NativeGossip.Diagnosis.Rules do
   alias NativeGossip.{Finding, Otp, Probe, Status}
   alias NativeGossip.Diagnosis.{Causes, EventRules, Evidence, Table, Thresholds, Witness}
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Event, Setup}
+  alias NativeGossip.Topology.{Event, Setup, Solitude}
 
   @typedoc """
   What the core says is wrong with a peer. A problem of the connection also has the result of its last `probe`, or nil.
@@ -144,22 +144,16 @@ defmodule NativeGossip.Diagnosis.Rules do
   @doc "Adds that no other node is heard, unless a finding already explains why."
   @spec add_alone([Finding.t()], Status.t(), Setup.t()) :: [Finding.t()]
   def add_alone(findings, status, setup) do
-    # The core counts the fallback broadcasts that aren't meant for this node, but doesn't report them.
-    broadcasts? = status.counters.cluster > 0 and not is_map_key(status.last_refused, :cluster)
-
     facts = [
-      broadcasts_refused?: broadcasts?,
+      broadcasts_refused: Solitude.broadcasts_refused?(status),
       local_only?: Enum.any?(findings, &(&1.code == :local_only)),
-      loopback_only?: not setup.seeds? and only_loopback?(status.memberships)
+      loopback_only?: not setup.seeds? and Solitude.only_loopback?(status)
     ]
 
     if Enum.all?(findings, &advice?/1),
       do: [Finding.new(:alone, facts, setup) | findings],
       else: findings
   end
-
-  defp only_loopback?([%{address: address}]) when address != nil, do: Address.loopback?(address)
-  defp only_loopback?(_none_or_several), do: false
 
   @doc "Whether a finding is about the setup, and doesn't keep nodes from meeting by itself."
   @spec advice?(%{:code => atom, :level => atom, optional(atom) => term}) :: boolean

@@ -6,7 +6,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   alias NativeGossip.Diagnosis.{Causes, MnesiaWatch, Rules}
   alias NativeGossip.Options.Address
   alias NativeGossip.Repair.{GlobalGuard, Limits}
-  alias NativeGossip.Topology.{Entry, Event, Loop, NodeWatch, Setup}
+  alias NativeGossip.Topology.{Directory, Entry, Event, Loop, NodeWatch, Setup}
 
   @typedoc "`peers` is empty unless asked for."
   @type t :: %{
@@ -31,6 +31,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
         GlobalGuard.warnings(),
         MnesiaWatch.warnings(entry),
         entry.warnings,
+        Directory.clashes(entry),
         Entry.note(entry, :seed_warnings)
       ])
 

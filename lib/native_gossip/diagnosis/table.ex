@@ -122,7 +122,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:name_unregistered, :warning, "epmd at {epmd} doesn't know {name} (it knows {registered})",
      "Check that the node still runs, and that it uses this epmd rather than a container's"},
     {:port_refused, :warning, "its distribution port {endpoint} refuses connections",
-     "Check the firewalls, and that the node listens on this address (inet_dist_use_interface)"},
+     "Check the firewalls, and that the node listens on this address (inet_dist_use_interface). #{same_number()}"},
     {:port_filtered, :warning,
      "its distribution port {endpoint} didn't answer within {timeout_ms}",
      "Open this TCP port in the firewalls, for the cluster's network. If it is open, check that the node isn't suspended"},
@@ -171,8 +171,8 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @network [
     {:seeds_silent, :warning, "no other node is heard, and seeds don't answer, including {some}",
-     "If a node runs there, check the provider's firewall. #{tcp_first()}. " <>
-       "A seed also stays silent if the secret or the label differs, which only its own log shows"},
+     "Check the seed's address, then the provider's firewall. #{tcp_first()}. " <>
+       "A seed with another secret or label is silent too"},
     {:no_answer, :warning, "{node} didn't answer within {timeout_ms}",
      "Check whether it is suspended, overloaded or cut off"},
     {:failed, :warning, "{node} couldn't report its peers: {reason}", "Read its log"},
@@ -228,7 +228,7 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @seeds [
     {:seeds, :warning, "can't reach {failing} of {of} seeds, including {some}: {text}",
-     "Check that those hosts are up, then the routes and the firewalls. #{tcp_first()}"},
+     "Check the addresses, and that those hosts are up, then the routes and the firewalls. #{tcp_first()}"},
     {:seed_unresolved, :warning, "can't resolve the seed {name}: {reason}",
      "If it is a service, check that it lists running nodes. Otherwise check its spelling and the DNS"},
     {:seeds_cut, :warning,
@@ -250,6 +250,9 @@ defmodule NativeGossip.Diagnosis.Table do
      "Remove it: the broadcast address determines the interface"},
     {:same_topology, :warning,
      "topology {other} on this node has the same group, port and secret", "Remove one of them"},
+    {:topology_twice, :warning,
+     "topology {other} runs twice with different options, so this node accepts the heartbeats of both",
+     "Keep one of them, such as the child NativeGossip or the topology in libcluster's config. If you need both, give them different names"},
     {:local_only, :warning,
      "there is no secret, so no nodes on other hosts or in other containers are found",
      "Give all nodes the same secret, and restart those on one host together. If the cluster will never leave this host, " <>
@@ -261,7 +264,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "with {flag}, Erlang doesn't connect the nodes that only hear a common seed",
      "Unless the seeds lead to all hosts, list them all"},
     {:secret_nil, :warning, "secret is nil, so heartbeats are plain",
-     "Read it with System.fetch_env!/1, or remove the option if you want plain heartbeats. #{in_rounds()}"},
+     "Read it in config/runtime.exs with System.fetch_env!/1, or remove the option if you want plain heartbeats. #{in_rounds()}"},
     {:secret_padded, :warning,
      "a secret starts or ends with whitespace, which counts as part of it",
      "Check whether the other nodes have that whitespace too. If they don't, trim it here. " <>

@@ -15,7 +15,7 @@ defmodule NativeGossip.Topology.Directory do
   @doc "Registers the calling strategy. Its topology is found as soon as it has a loop."
   @spec register(State.t(), Native.t(), Options.t(), [Event.t()]) :: Entry.t()
   def register(cluster, native, options, warnings) do
-    entry = Entry.new(cluster, native, options, warnings ++ duplicate_warnings(options))
+    entry = Entry.new(cluster, native, options, warnings)
     publish(Entry.tables())
     entry
   end
@@ -30,12 +30,20 @@ defmodule NativeGossip.Topology.Directory do
     end
   end
 
-  defp duplicate_warnings(options) do
-    case Enum.find(all(), &(&1.fingerprint == Entry.fingerprint(options))) do
-      nil -> []
-      other -> [{:option_warning, %{warning: :same_topology, other: other.topology}}]
+  @doc "The warnings about other topologies that clash with this one. An umbrella may start the very same one twice."
+  @spec clashes(Entry.t()) :: [Event.t()]
+  def clashes(entry) do
+    for other <- all(), warning = clash(entry, other), uniq: true do
+      {:option_warning, %{warning: warning, other: other.topology}}
     end
   end
+
+  defp clash(%{topology: name} = entry, %{topology: name} = other) do
+    if {entry.options, entry.fingerprint} != {other.options, other.fingerprint},
+      do: :topology_twice
+  end
+
+  defp clash(entry, other), do: if(entry.fingerprint == other.fingerprint, do: :same_topology)
 
   @doc "All running topologies, sorted by name."
   @spec all() :: [Entry.t()]

@@ -67,9 +67,8 @@ defmodule NativeGossip.Topology.Entry do
     entry
   end
 
-  @doc "A number that is the same for topologies that find the same nodes."
-  @spec fingerprint(Options.t()) :: non_neg_integer
-  def fingerprint(options) do
+  # A number that is the same for topologies that find the same nodes.
+  defp fingerprint(options) do
     :erlang.phash2(Map.take(options, [:multicast_addr, :port, :secret, :cluster]))
   end
 

@@ -49,6 +49,8 @@ defmodule NativeGossip.Topology.Event do
      "this node still has no name 5 s after the start"},
     {:node_stopped, [:node, :stopped], :warning, [:node], "this node lost its name"},
     {:node_named, [:node, :named], :info, [:node], "this node got a name after either warning"},
+    {:node_alone, [:node, :alone], :info, [:broadcasts_refused],
+     "this node has heard no peer 15 s after the start, although it has a name, no seeds, and more than the loopback"},
     {:node_drained, [:node, :drained], :info, [], "`NativeGossip.drain/1` was called"},
     {:cluster_awaited, [:cluster, :awaited], :warning,
      ~w(awaited outcome connected absent alive waited_ms)a,

@@ -33,7 +33,10 @@ defmodule NativeGossip.Cluster.Diagnosis.CloudTest do
     [one, other] = Enum.map(hosts, &start(&1, options))
 
     line = await_warning(one, :seeds_silent)
-    assert line =~ ~r/including 10.77.0.2:4000. .*provider's firewall.*TCP.*UDP port 4000/
+
+    assert line =~
+             ~r/including 10.77.0.2:4000. Check the seed's address.*provider's firewall.*TCP.*UDP port 4000/
+
     report = Lan.doctor(one)
     assert Enum.map(report.findings, &to_string/1) == [line]
 
@@ -54,7 +57,7 @@ defmodule NativeGossip.Cluster.Diagnosis.CloudTest do
   } do
     seed = start(there, seeds: there.address)
     new = start(here, seeds: there.address, secret: ~s("the secret of this test"))
-    assert await_warning(new, :seeds_silent) =~ "if the secret or the label differs"
+    assert await_warning(new, :seeds_silent) =~ "another secret or label"
     assert await_warning(seed, :undecryptable) =~ here.address
 
     Beam.call(new, Inside, :stop_application, [])
@@ -74,6 +77,39 @@ defmodule NativeGossip.Cluster.Diagnosis.CloudTest do
     # This one starts last, so the others have had as long to warn.
     await_warning(start(witness, seeds: spare.address, port: 4001), :seeds_silent)
     assert Enum.flat_map(quiet, &(Lan.warnings(&1) ++ Lan.lines(&1, :warning))) == []
+  end
+
+  test "a node that stays alone says so once, unless that is to be expected", context do
+    [here, there] = context.hosts
+    [seeded, unnamed, local] = Enum.map(3..5, &Lan.host(context.network, &1))
+
+    [gone, left_behind] =
+      for name <- ~w(a b), do: Lan.child(Lan.beam(local, name: name), port: 4000)
+
+    Mesh.await([gone, left_behind])
+    Beam.stop(gone)
+
+    quiet = [
+      left_behind,
+      start(seeded, seeds: seeded.address, port: 4001),
+      Lan.child(Lan.beam(unnamed, name: nil), port: 4002),
+      Lan.child(Lan.beam(local, name: "c"), secret: nil),
+      tap(
+        Lan.beam(local, name: "d"),
+        &Lan.join(&1, multicast_addr: "127.255.255.255", port: 4003)
+      )
+    ]
+
+    # These start last, so the others have had as long.
+    alone = &Enum.filter(Lan.lines(&1, :info), fn line -> line =~ "[alone]" end)
+
+    for beam <- [start(here, []), tap(Lan.beam(there), &Lan.join(&1, []))] do
+      assert [line] = Await.until("it says so", fn -> alone.(beam) end, &(&1 != []))
+      assert line =~ "set the option seeds"
+      assert Enum.map(Lan.status(beam).findings, &to_string/1) == [line]
+    end
+
+    assert Enum.flat_map(quiet, alone) == []
   end
 
   test "two doctors only advise seeds to a node that has none", %{hosts: [here, there]} do

@@ -145,6 +145,29 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
     assert fix(:port_filtered, facts, %Setup{}) =~ "-proto_dist inet6_tcp"
   end
 
+  test "an unusual port of epmd is named as the setting that it comes from" do
+    for code <- [:epmd_refused, :epmd_filtered, :epmd_silent, :name_unregistered],
+        facts <- [[], [heard?: true], [resolver: :erl_epmd]] do
+      assert fix(code, [epmd_port: 4400] ++ facts, %Setup{}) =~ "ERL_EPMD_PORT=4400"
+      refute fix(code, [epmd_port: 4369] ++ facts, %Setup{}) =~ "ERL_EPMD_PORT"
+    end
+  end
+
+  test "a closed port may be one that is published under another number" do
+    for code <- [:port_refused, :port_filtered] do
+      assert fix(code, [heard?: true], %Setup{ports_pinned?: true}) =~ "must keep its number"
+    end
+  end
+
+  test "a seed may be out of date, so its address comes before the firewall" do
+    for code <- [:seeds, :seeds_silent],
+        do: assert(fix(code, [], %Setup{}) =~ ~r/address.*firewall/)
+  end
+
+  test "a missing secret is to be read when the release starts" do
+    assert fix(:secret_nil, [], %Setup{}) =~ "config/runtime.exs"
+  end
+
   test "where two nodes differ, the advice says which one to change", %{all: all} do
     codes = ~w(undecryptable signature cluster cookie name_form name_forms tls_here tls_there)a
 

@@ -1,0 +1,34 @@
+defmodule NativeGossip.Topology.Solitude do
+  @moduledoc false
+  # The facts about a node that hears no other. A status may be the NIF's own, or a `NativeGossip.Status`.
+
+  alias NativeGossip.Native
+  alias NativeGossip.Options.Address
+  alias NativeGossip.Topology.{Entry, Event}
+
+  @doc """
+  The event for a node that has never heard a peer, unless that is to be expected. Seeds and a missing name have their own
+  warnings. Only the process that serves the loop may call this.
+  """
+  @spec events(Entry.t()) :: [Event.t()]
+  def events(%{native: native, options: options}) do
+    with true <- Native.counters(native).accepted == 0 and Node.alive?() and options.seeds == [],
+         status = Native.status(native),
+         false <- only_loopback?(status) or Address.loopback?(options.multicast_addr) do
+      [{:node_alone, %{broadcasts_refused: broadcasts_refused?(status)}}]
+    else
+      _expected -> []
+    end
+  end
+
+  @doc "The core counts the fallback broadcasts that aren't meant for this node, but doesn't report them."
+  @spec broadcasts_refused?(status :: map) :: boolean
+  def broadcasts_refused?(status),
+    do: status.counters[:cluster] > 0 and status.last_refused[:cluster] == nil
+
+  @spec only_loopback?(status :: map) :: boolean
+  def only_loopback?(%{memberships: [%{address: address}]}) when address != nil,
+    do: Address.loopback?(address)
+
+  def only_loopback?(_none_or_several), do: false
+end
