@@ -24,7 +24,7 @@ defmodule NativeGossip.ApplicationTest do
     beam = boot(context.epmd, "a")
 
     config =
-      Config.Reader.eval!("test.exs", "import Config\n" <> Manual.block(@page, "config/test.exs"))
+      Config.Reader.eval!("config.exs", Manual.block(@page, "config/config.exs"), env: :test)
 
     Beam.call(beam, Application, :put_all_env, [config])
 

@@ -17,18 +17,18 @@ defmodule NativeGossip.Test.Firewall do
           "#{interface} lo accept; ct state established,related accept; };"
       end
 
-    add(host, "table inet filter { #{Enum.join(chains, " ")} }")
+    Namespace.run(host.enter, ["nft", "table inet filter { #{Enum.join(chains, " ")} }"])
   end
 
-  @doc "The manual's rules in their order, with the network of the tests."
+  @doc "The manual's commands in their order, with the network of the tests."
   @spec rules :: [String.t()]
   def rules do
-    for [_, rule] <- Regex.scan(~r/^# nft (.*)$/m, File.read!(@page)) do
+    for [_, rule] <- Regex.scan(~r/^# (nft .*)$/m, File.read!(@page)) do
       String.replace(rule, "10.0.0.", "10.77.0.")
     end
   end
 
-  @doc "The same rules, changed for IPv6 as the manual says."
+  @doc "The same commands, changed for IPv6 as the manual says."
   @spec ipv6_rules(group :: String.t()) :: [String.t()]
   def ipv6_rules(group) do
     changes = %{
@@ -39,12 +39,13 @@ defmodule NativeGossip.Test.Firewall do
     }
 
     rules = for rule <- rules(), do: String.replace(rule, Map.keys(changes), &changes[&1])
-    udp = Enum.filter(rules, &(&1 =~ ~r/saddr.*udp/))
-    rules ++ Enum.map(udp, &String.replace(&1, "fd00:77::/64", "fe80::/10"))
+    [_, link_local] = Regex.run(~r/`(nft .*?fe80.*?)`/, File.read!(@page))
+    rules ++ [String.replace(List.last(rules), "fd00:77::/64", "fe80::/10"), link_local]
   end
 
-  @spec add(Host.t(), rule :: String.t()) :: :ok
-  def add(host, rule), do: Namespace.run(host.enter, ["nft", rule])
+  @doc "Runs commands in a shell of the host."
+  @spec run(Host.t(), [String.t()]) :: :ok
+  def run(host, commands), do: Namespace.run(host.enter, ["sh", "-ec", Enum.join(commands, "\n")])
 
   @doc "The manual's flags that pin the distribution's ports."
   @spec pinned_ports :: [String.t()]

@@ -1,8 +1,8 @@
 defmodule NativeGossip.Cluster.Discovery.FirewallTest do
-  @moduledoc "The manual's rules, on hosts that drop all else, in both directions."
+  @moduledoc "The manual's rules, on hosts that drop all else in both directions, and on hosts that accept it."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
-  alias NativeGossip.Dev.{Await, Beam, Lan, Namespace}
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Namespace}
   alias NativeGossip.Dev.Network.Filter
   alias NativeGossip.Test.{Firewall, Global}
 
@@ -10,7 +10,7 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
     for number <- 1..3 do
       host = Lan.host(network, number)
       Firewall.close(host, [:input, :output])
-      Enum.each(Firewall.rules(), &Firewall.add(host, &1))
+      Firewall.run(host, Firewall.rules())
       host
     end
   end
@@ -38,7 +38,7 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
 
     for host <- hosts do
       Firewall.close(host, [:input, :output])
-      Enum.each(Firewall.ipv6_rules("ff02::4747"), &Firewall.add(host, &1))
+      Firewall.run(host, Firewall.ipv6_rules("ff02::4747"))
     end
 
     form_and_restart(hosts, fn host ->
@@ -46,60 +46,114 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
     end)
   end
 
-  test "the child forms its cluster behind them by seeds, and another network reaches no port", %{
-    network: network
-  } do
-    [host | _] = hosts = walled_hosts(network)
+  test "the child forms its cluster behind them by seeds", %{network: network} do
+    hosts = walled_hosts(network)
     Enum.each(hosts, &Filter.only_unicast/1)
-    seeds = Enum.map(hosts, & &1.address)
-
-    [beam | _] =
-      form_and_restart(
-        hosts,
-        &(&1 |> Lan.room(args: Firewall.pinned_ports()) |> Lan.child(seeds: seeds))
-      )
-
-    outside = Lan.host(network, 9)
-    Namespace.ip(outside.enter, ["address add 192.168.77.7/24 dev eth0"])
-    Namespace.ip(host.enter, ["route add 192.168.77.0/24 dev eth0"])
-    visitor = Lan.beam(outside, name: nil)
-
-    # The packet of the cluster's network is sent last, so the other one has had its chance when it arrives.
-    for {source, packet, reaches?} <- [
-          {{192, 168, 77, 7}, "LCAG\x01", false},
-          {{10, 77, 0, 9}, "noise", true}
-        ] do
-      for port <- [4369, 4370] do
-        {outcome, _} =
-          Beam.call(visitor, :gen_tcp, :connect, [
-            {10, 77, 0, 1},
-            port,
-            [ip: source],
-            if(reaches?, do: 30_000, else: 1_000)
-          ])
-
-        assert outcome == :ok == reaches?
-      end
-
-      send =
-        "{:ok, udp} = :gen_udp.open(0, ip: source); :ok = :gen_udp.send(udp, {10, 77, 0, 1}, 45_892, packet)"
-
-      Beam.call(visitor, Code, :eval_string, [send, [source: source, packet: packet]])
-    end
-
-    counters = fn -> Beam.call(beam, NativeGossip, :counters, [:lan]) end
-
-    assert Await.until("one has arrived", counters, &(&1.undecryptable == 1)).authenticated_gossip ==
-             0
+    form_and_restart(hosts, &start_child(&1, seeds: Enum.map(hosts, fn host -> host.address end)))
   end
 
-  test "each rule names the cluster's network, except those for IGMP" do
-    rules =
-      Regex.scan(~r/^(# nft|> New-NetFirewallRule) .*$/m, File.read!("docs/operations.md"),
-        capture: :first
+  test "a running cluster keeps its connections while it gets them", %{network: network} do
+    hosts = Enum.map(1..3, &Lan.host(network, &1))
+    Enum.each(hosts, &Firewall.close(&1, []))
+    beams = Enum.map(hosts, &start_child/1)
+    Global.await_sync(beams)
+    Enum.each(beams, &Lan.count_losses/1)
+
+    for rule <- Firewall.rules() do
+      Enum.each(hosts, &Firewall.run(&1, [rule]))
+      assert length(Beam.call(hd(beams), Inside, :answering, [30_000])) == 2
+    end
+
+    assert Enum.flat_map(beams, &Lan.losses/1) == []
+  end
+
+  @stranger {192, 168, 77, 7}
+  @ipv6_stranger {0xFD00, 0x99, 0, 0, 0, 0, 0, 7}
+  @ipv6_target {0xFD00, 0x99, 0, 0, 0, 0, 0, 1}
+  @target {10, 77, 0, 1}
+
+  for {policy, closed} <- [accepts: [], drops: [:input]] do
+    test "only the cluster and the host reach our ports, on a table that #{policy}", context do
+      [host, outside] = Enum.map([1, 9], &Lan.host(context.network, &1))
+
+      Namespace.ip(outside.enter, [
+        "address add 192.168.77.7/24 dev eth0",
+        "address add fd00:99::7/64 dev eth0 nodad"
+      ])
+
+      Namespace.ip(host.enter, [
+        "route add 192.168.77.0/24 dev eth0",
+        "address add fd00:99::1/64 dev eth0 nodad"
+      ])
+
+      Firewall.close(host, unquote(closed))
+      own_rules = ["meta l4proto ipv6-icmp accept", "tcp dport 22 accept"]
+
+      Firewall.run(
+        host,
+        Enum.map(own_rules, &"nft add rule inet filter input #{&1}") ++ Firewall.rules()
       )
 
-    assert Enum.any?(rules, &(hd(&1) =~ "-RemoteAddress"))
-    for [rule] <- rules, do: assert(rule =~ ~r"10\.0\.0\.0/24|igmp")
+      [server, visitor] = Enum.map([host, outside], &Lan.beam(&1, name: nil))
+      listen(server, [22, 4370, 4379])
+      ports = [22, 4369, 4370, 4379]
+
+      assert reached(visitor, {10, 77, 0, 9}, @target, ports) == ports
+      assert reached(server, {127, 0, 0, 1}, {127, 0, 0, 1}, ports) == ports
+      assert reached(visitor, @stranger, @target, ports) == [22]
+      assert reached(visitor, @ipv6_stranger, @ipv6_target, ports) == [22]
+
+      # The packet of the cluster's network is sent last, so the others have had their chance when it arrives.
+      for {from, to} <- [
+            {@stranger, @target},
+            {@ipv6_stranger, @ipv6_target},
+            {{10, 77, 0, 9}, @target}
+          ] do
+        send =
+          "{:ok, udp} = :gen_udp.open(0, ip: from); :ok = :gen_udp.send(udp, to, 45_892, inspect(from))"
+
+        Beam.call(visitor, Code, :eval_string, [send, [from: from, to: to]])
+      end
+
+      assert Await.until("one has arrived", fn -> packets(server) end, &(&1 != [])) == [
+               "{10, 77, 0, 9}"
+             ]
+    end
+  end
+
+  defp start_child(host, options \\ []),
+    do: host |> Lan.room(args: Firewall.pinned_ports()) |> Lan.child(options)
+
+  # On both IP families. The agent keeps the sockets open.
+  defp listen(beam, tcp_ports) do
+    code = """
+    {:ok, _} = Agent.start(fn ->
+      for port <- ports, do: {:ok, _} = :gen_tcp.listen(port, [:inet6, ipv6_v6only: false])
+      {:ok, udp} = :gen_udp.open(45_892, [:binary, :inet6, ipv6_v6only: false, active: false])
+      udp
+    end, name: :sockets)
+    """
+
+    Beam.call(beam, Code, :eval_string, [code, [ports: tcp_ports]])
+  end
+
+  defp packets(beam) do
+    udp = Beam.call(beam, :sys, :get_state, [:sockets])
+    for {:ok, {_, _, packet}} <- [Beam.call(beam, :gen_udp, :recv, [udp, 0, 0])], do: packet
+  end
+
+  defp reached(beam, from, to, ports) do
+    connect = &Beam.call(beam, :gen_tcp, :connect, [to, &1, [ip: from], 3_000])
+    outcomes = Task.async_stream(ports, connect, max_concurrency: 4, timeout: :infinity)
+
+    for {port, {:ok, outcome}} <- Enum.zip(ports, outcomes),
+        outcome != {:error, :timeout},
+        do: port
+  end
+
+  test "each Windows rule names the cluster's network" do
+    rules = Regex.scan(~r/^> New-NetFirewallRule .*$/m, File.read!("docs/operations.md"))
+    assert [_tcp, _udp] = rules
+    for [rule] <- rules, do: assert(rule =~ "-RemoteAddress 10.0.0.0/24")
   end
 end

@@ -72,6 +72,31 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     |> restart_all(hosts, [@child])
   end
 
+  test "the manual's allow keeps two releases apart, and each together", %{hosts: hosts} do
+    code = Manual.block("docs/upgrading.md", "the child, for nodes of the same release")
+    code = "[#{String.replace(code, "my-app.internal", "10.77.0.1")}]"
+
+    start = fn host, release ->
+      beam =
+        Lan.beam(host, name: release, args: Lan.resolve_flag(), env: [{"GOSSIP_SECRET", @secret}])
+
+      {children, _binding} = Beam.call(beam, Code, :eval_string, [code])
+      tap(beam, &Beam.call(&1, Inside, :start_application, [children]))
+    end
+
+    [old, replaced, new] = Enum.zip_with(hosts, ~w(app-1 app-1 app-2), start)
+    Mesh.await([old, replaced])
+    Beam.crash(replaced)
+    Mesh.await([new, start.(Enum.at(hosts, 1), "app-2")])
+
+    filtered = fn ->
+      Enum.map(Beam.call_all([old, new], NativeGossip, :counters, [:lan]), & &1.filtered)
+    end
+
+    Await.until("both hear the other", filtered, &(Enum.min(&1) > 0))
+    assert Beam.connected(old) == []
+  end
+
   test "the manual's rounds from AuthenticatedGossip keep the cluster whole", %{hosts: hosts} do
     [{Cluster.Supervisor, [both]}] = round_1 = topologies("round 1, beside AuthenticatedGossip")
     [oldest | others] = start_all(hosts, [{Cluster.Supervisor, [Keyword.take(both, [:old])]}])
