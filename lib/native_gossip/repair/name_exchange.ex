@@ -64,11 +64,8 @@ defmodule NativeGossip.Repair.NameExchange do
   @doc "Whether this node has a peer's names, and will keep them. This waits for the peer's answer."
   @spec settled?(node, ours :: side) :: boolean
   def settled?(peer, ours) do
-    with {:stalled, stall} <- progress(peer, ours, nil),
-         {:stalled, stall} <- progress(peer, ours, stall) do
-      # It isn't this node's problem if only the peer lacks names.
-      Keyword.keys(stall.ends) == [:done, :done] and Enum.empty?(owned(stall.lost, peer))
-    else
+    case progress(peer, ours, nil, [peer]) do
+      {:stalled, stall} -> progress(peer, ours, stall, [peer]) == :done
       progress -> progress == :done
     end
   end
@@ -81,10 +78,12 @@ defmodule NativeGossip.Repair.NameExchange do
   The peer is only done once it has sent that answer, so our names are read again after the peer's side.
   """
   @spec progress(node, ours :: side, earlier :: stall | nil) :: progress
-  def progress(_peer, %{locker: nil}, _earlier), do: :done
+  def progress(peer, ours, earlier), do: progress(peer, ours, earlier, [node(), peer])
 
-  def progress(peer, ours, earlier) do
-    owners = [node(), peer]
+  # Only the names of processes on the `owners` count.
+  defp progress(_peer, %{locker: nil}, _earlier, _owners), do: :done
+
+  defp progress(peer, ours, earlier, owners) do
     before = Global.names(node(), owners)
 
     if there = Global.view(peer, owners) do
@@ -94,7 +93,7 @@ defmodule NativeGossip.Repair.NameExchange do
       stall = %{ends: ends, lost: MapSet.new(), lock: lock}
 
       case Keyword.keys(ends) do
-        [:done, :done] -> judge_names(%{stall | lost: lost(owners, before, there)}, earlier)
+        [:done, :done] -> judge_names(%{stall | lost: lost(peer, owners, before, there)}, earlier)
         states -> if :forgotten in states, do: {:stalled, stall}, else: :working
       end
     else
@@ -109,8 +108,10 @@ defmodule NativeGossip.Repair.NameExchange do
   defp judge_names(stall, _other),
     do: if(Enum.empty?(stall.lost), do: :done, else: {:stalled, stall})
 
-  defp lost(owners, before, there) do
-    if counts_agree?(owners, before, there.counts), do: MapSet.new(), else: compare_names(owners)
+  defp lost(peer, owners, before, there) do
+    if counts_agree?(owners, before, there.counts),
+      do: MapSet.new(),
+      else: compare_names(peer, owners)
   end
 
   # Counting is enough, unless names have changed meanwhile.
@@ -120,7 +121,8 @@ defmodule NativeGossip.Repair.NameExchange do
   end
 
   # This sends no more than an exchange does. Our own table is read before and after the peer's, to allow for changes.
-  defp compare_names([here, peer] = owners) do
+  defp compare_names(peer, owners) do
+    here = node()
     [before, theirs, later] = for node <- [here, peer, here], do: Global.names(node, owners)
     they_lack = before |> MapSet.intersection(later) |> owned(here) |> MapSet.difference(theirs)
     we_lack = theirs |> owned(peer) |> MapSet.difference(MapSet.union(before, later))

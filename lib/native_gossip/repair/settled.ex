@@ -1,87 +1,93 @@
 defmodule NativeGossip.Repair.Settled do
   @moduledoc false
-  # Remembers the connections whose names `Await` has found settled, so that it asks each peer once, and later calls don't
-  # depend on a peer's answer. This process sends nothing itself, and the caller can do without it.
+  # Asks for `Await` whether the names of a connection are settled, and remembers a yes. All callers share one question for
+  # each peer, and it outlives them, so even checks with a short timeout get the answer of a slow peer in the end.
 
   use GenServer
 
+  alias NativeGossip.Otp.Global
   alias NativeGossip.Repair.NameExchange
 
-  # In ms. A peer that doesn't answer may still owe the answer to `global`'s greeting, or may have frozen since. Only the
-  # age of the connection tells these apart. A healthy peer on a LAN answers many times within `@answer_ms`.
+  # In ms. A silent peer may still owe the answer to `global`'s greeting, or may have frozen long after it. Only the age of
+  # the connection tells these apart.
   @old_ms 5_000
-  @answer_ms 100
+  @ping_ms 100
 
-  # `unseen` has the time at which each connection began, until `Await` first looks. `settled` has `global`'s IDs.
-  defstruct unseen: %{}, settled: %{}
+  # `unasked` has the time at which a connection began, until its peer is first asked. `waiting` has the callers of each
+  # open question, and `settled` has this node's side at the time of a yes.
+  defstruct unasked: %{}, waiting: %{}, settled: %{}
 
   @type sides :: %{node => NameExchange.side()}
 
   @spec start_link(term) :: GenServer.on_start()
   def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
 
-  @doc "Whether the names of all these connections are settled. Asks the peers that it hasn't asked yet, and waits for them."
+  @doc "Whether the names of all these connections are settled. This waits for the peers that haven't confirmed that yet."
   @spec all?(sides) :: boolean
   def all?(sides) do
-    %{settled: settled} = look()
-    open = Map.reject(sides, fn {peer, side} -> Map.fetch(settled, peer) == {:ok, side.id} end)
+    requests = for side <- sides, do: {side, :gen_server.send_request(__MODULE__, {:ask, side})}
 
-    open == %{} or (all_confirm?(open) and same?(sides))
+    # A connection may have been replaced while another peer took its time.
+    Enum.all?(requests, &answer/1) and current(Map.keys(sides)) == sides
   end
 
-  defp all_confirm?(sides), do: Enum.all?(ask(sides, :infinity), &match?({_, {:ok, true}}, &1))
-
-  # A connection may have been replaced while another peer took its time.
-  defp same?(sides), do: Map.take(NameExchange.sides(), Map.keys(sides)) == sides
-
-  @doc "Asks the peers whose connections have grown old unseen. Those that don't answer at once count as settled."
-  @spec excuse_frozen() :: :ok
-  def excuse_frozen do
-    old = for {peer, since} <- look().unseen, now() - since >= @old_ms, do: peer
-    sides = if old == [], do: %{}, else: Map.take(NameExchange.sides(), old)
-    done = Map.filter(sides, fn {_peer, side} -> side.state == :done end)
-    for {{peer, side}, {:exit, :timeout}} <- ask(done, @answer_ms), do: remember(peer, side)
-    :ok
+  defp answer({{peer, side}, request}) do
+    case :gen_server.receive_response(request, :infinity) do
+      {:reply, settled?} -> settled?
+      {:error, _application_stopped} -> NameExchange.settled?(peer, side)
+    end
   end
 
-  defp ask(sides, timeout) do
-    options = [max_concurrency: max(map_size(sides), 1), timeout: timeout, on_timeout: :kill_task]
-    Enum.zip(sides, Task.async_stream(sides, &ask_one/1, options))
+  @doc "The old connections whose peers were never asked, and don't answer a ping now."
+  @spec frozen() :: sides
+  def frozen do
+    old = GenServer.call(__MODULE__, :old, :infinity)
+    options = [max_concurrency: length(old) + 1, timeout: @ping_ms, on_timeout: :kill_task]
+    pings = Task.async_stream(old, &Global.ping(node(), &1), options)
+    current(for {peer, {:exit, :timeout}} <- Enum.zip(old, pings), do: peer)
   end
 
-  defp ask_one({peer, side}) do
-    settled? = NameExchange.settled?(peer, side)
-    if settled?, do: remember(peer, side)
-    settled?
-  end
-
-  defp remember(peer, side), do: GenServer.cast(__MODULE__, {:settled, peer, side.id})
-
-  defp look do
-    GenServer.call(__MODULE__, :look, :infinity)
-  catch
-    # The application isn't running, as during a hot upgrade.
-    :exit, _reason -> %__MODULE__{}
-  end
+  defp current([]), do: %{}
+  defp current(peers), do: Map.take(NameExchange.sides(), peers)
 
   @impl true
   def init([]) do
     :ok = :net_kernel.monitor_nodes(true)
-    {:ok, %__MODULE__{unseen: Map.new(Node.list(), &{&1, now()})}}
+    {:ok, %__MODULE__{unasked: Map.new(Node.list(), &{&1, now()})}}
   end
 
   @impl true
-  def handle_call(:look, _from, state), do: {:reply, state, %{state | unseen: %{}}}
+  def handle_call(:old, _from, state) do
+    {:reply, for({peer, since} <- state.unasked, now() - since >= @old_ms, do: peer), state}
+  end
+
+  def handle_call({:ask, {peer, side} = question}, from, state) do
+    cond do
+      state.settled[peer] == side -> {:reply, true, state}
+      state.waiting[question] -> {:noreply, update_in(state.waiting[question], &[from | &1])}
+      true -> {:noreply, ask(state, question, from)}
+    end
+  end
+
+  defp ask(state, {peer, side} = question, from) do
+    server = self()
+    spawn_link(fn -> send(server, {:answer, question, NameExchange.settled?(peer, side)}) end)
+    waiting = Map.put(state.waiting, question, [from])
+    %{state | unasked: Map.delete(state.unasked, peer), waiting: waiting}
+  end
 
   @impl true
-  def handle_cast({:settled, peer, id}, state), do: {:noreply, put_in(state.settled[peer], id)}
+  def handle_info({:answer, {peer, side} = question, settled?}, state) do
+    {callers, state} = pop_in(state.waiting[question])
+    Enum.each(callers, &GenServer.reply(&1, settled?))
+    {:noreply, if(settled?, do: put_in(state.settled[peer], side), else: state)}
+  end
 
-  @impl true
-  def handle_info({:nodeup, peer}, state), do: {:noreply, put_in(state.unseen[peer], now())}
+  def handle_info({:nodeup, peer}, state), do: {:noreply, put_in(state.unasked[peer], now())}
 
   def handle_info({:nodedown, peer}, state) do
     {:noreply,
-     %{state | unseen: Map.delete(state.unseen, peer), settled: Map.delete(state.settled, peer)}}
+     %{state | unasked: Map.delete(state.unasked, peer), settled: Map.delete(state.settled, peer)}}
   end
 
   def handle_info(_stray, state), do: {:noreply, state}

@@ -112,38 +112,49 @@ defmodule NativeGossip.Repair.SettledTest.Frozen do
 
     # `global` takes all of the node's connections down with the first.
     Beam.call(new, :global, :disconnect, [])
-    Await.until("both have noticed", fn -> Beam.connected(owner) end, &(new.name not in &1))
+    Await.until("the owner has noticed", fn -> Beam.connected(owner) end, &(new.name not in &1))
     Enum.each(beams -- [new], &Global.connect(new, &1))
     Global.await_sync(beams)
     Global.drop_names(new, owner)
     assert names_missing?(new, 200)
   end
 
-  test "the first health check doesn't wait for a frozen peer either", context do
+  test "the first health checks don't wait for a frozen peer either", %{new: new} = context do
+    assert {:error, _alone} = Beam.call(new, NativeGossip, :await, [:lan, [nodes: 2, timeout: 0]])
     join(context)
+
+    assert {:error, _too_few} =
+             Beam.call(new, NativeGossip, :await, [:lan, [nodes: 3, timeout: 0]])
+
     let_connections_age()
     freeze(context.owner)
-    for _check <- 1..2, do: refute(names_missing?(context.new, 3_600_000))
+
+    checks = for _check <- 1..3, do: Task.async(fn -> names_missing?(new, 3_600_000) end)
+    assert Task.await_many(checks, :infinity) == [false, false, false]
+
+    # That is no confirmation, so the child still waits.
+    assert {:error, {:cluster_incomplete, %{names_missing: true}}} = start_child(new, 300)
   end
 end
 
 defmodule NativeGossip.Repair.SettledTest.Old do
   use NativeGossip.Repair.SettledTest.Case, async: true
 
-  test "the child waits for a silent peer, however old the connection is", context do
+  test "checks share one question, which a silent peer has to answer however old it gets",
+       context do
+    %{new: new, owner: owner} = context
     join(context)
-    let_connections_age()
-    freeze(context.owner)
+    questions = count_calls(owner, {:global, :info, 0})
+    :ok = Beam.call(owner, :sys, :suspend, [:global_name_server])
 
-    assert {:error, {:cluster_incomplete, %{names_missing: true}}} = start_child(context.new, 300)
-  end
-
-  test "a peer that has been silent since it was first asked doesn't settle with age", context do
-    join(context)
-    freeze(context.owner)
-    assert names_missing?(context.new, 0)
+    # The child asks whatever the connection's age.
+    assert {:error, _names_missing} = start_child(new, 1_000)
     let_connections_age()
-    assert names_missing?(context.new, 300)
+    for _check <- 1..2, do: assert(names_missing?(new, 0))
+
+    :ok = Beam.call(owner, :sys, :resume, [:global_name_server])
+    refute names_missing?(new, 60_000)
+    assert questions.() == 1
   end
 end
 
