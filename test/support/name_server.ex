@@ -36,32 +36,55 @@ defmodule NativeGossip.Test.NameServer do
   @doc false
   @spec init() :: no_return
   def init do
-    __MODULE__ = :ets.new(__MODULE__, [:named_table])
-    {:ok, socket} = :gen_udp.open(53, [:binary, ip: {127, 0, 0, 1}, active: false])
+    __MODULE__ = :ets.new(__MODULE__, [:named_table, :public])
+    options = [:binary, ip: {127, 0, 0, 1}, active: false]
+    {:ok, udp} = :gen_udp.open(53, [recbuf: 1_000_000] ++ options)
+    {:ok, tcp} = :gen_tcp.listen(53, [packet: 2] ++ options)
+    _pid = spawn_link(__MODULE__, :serve_tcp, [tcp])
     :proc_lib.init_ack(:ok)
-    serve(socket)
+    serve_udp(udp)
   end
 
-  defp serve(socket) do
+  defp serve_udp(socket) do
     {:ok, {address, port, packet}} = :gen_udp.recv(socket, 0)
+
+    _ =
+      with {:ok, answer} <- answer(packet, 512), do: :gen_udp.send(socket, address, port, answer)
+
+    serve_udp(socket)
+  end
+
+  @doc false
+  @spec serve_tcp(:gen_tcp.socket()) :: no_return
+  def serve_tcp(listener) do
+    {:ok, socket} = :gen_tcp.accept(listener)
+
+    _ =
+      with {:ok, packet} <- :gen_tcp.recv(socket, 0),
+           {:ok, answer} <- answer(packet, 65_535),
+           do: :gen_tcp.send(socket, answer)
+
+    :ok = :gen_tcp.close(socket)
+    serve_tcp(listener)
+  end
+
+  defp answer(packet, limit) do
     {:ok, message} = :inet_dns.decode(packet)
     [query] = :inet_dns.msg(message, :qdlist)
     key = {to_string(:inet_dns.dns_query(query, :domain)), :inet_dns.dns_query(query, :type)}
-    :ets.insert(__MODULE__, {key})
+    true = :ets.insert(__MODULE__, {key})
 
-    records = Map.get(:persistent_term.get(__MODULE__), key, [])
-
-    _ =
-      if records != :silent,
-        do: :gen_udp.send(socket, address, port, answer(message, query, records))
-
-    serve(socket)
+    with records when is_list(records) <- Map.get(:persistent_term.get(__MODULE__), key, []) do
+      whole = encode(message, records, tc: false)
+      {:ok, if(byte_size(whole) <= limit, do: whole, else: encode(message, [], tc: true))}
+    end
   end
 
-  defp answer(message, query, records) do
+  defp encode(message, records, flags) do
+    [query] = :inet_dns.msg(message, :qdlist)
     fields = Keyword.take(:inet_dns.dns_query(query), [:domain, :type, :class])
     answers = for data <- records, do: :inet_dns.make_rr([data: data, ttl: 0] ++ fields)
-    header = :inet_dns.make_header(:inet_dns.msg(message, :header), qr: true, ra: true)
+    header = :inet_dns.make_header(:inet_dns.msg(message, :header), [qr: true, ra: true] ++ flags)
     :inet_dns.encode(:inet_dns.make_msg(header: header, qdlist: [query], anlist: answers))
   end
 end

@@ -16,7 +16,7 @@ defmodule NativeGossip.Doctor.Listener do
 
   # In ms.
   @echo_timeout 1_000
-  @lookup_timeout 3_000
+  @lookup_timeout 5_000
   @slice 50
 
   @spec open(Plan.t()) :: t

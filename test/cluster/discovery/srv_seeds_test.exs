@@ -38,7 +38,8 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
     {server, beam} = start(context, service("_app._tcp.test", ["two.test"]), "_app._tcp.test")
     old = Lan.child(Lan.room(second))
     Mesh.await([beam, old])
-    assert "#{Lan.status(beam)}" =~ "_app._tcp.test: 10.77.0.2 (heard)"
+    status = fn -> "#{Lan.status(beam)}" end
+    Await.until("it is heard", status, &(&1 =~ "_app._tcp.test: 10.77.0.2 (heard)"))
 
     Beam.crash(old)
     NameServer.put(server, service("_app._tcp.test", ["three.test"]))
@@ -52,7 +53,8 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
   end
 
   test "a query without an answer costs no other target, and no other seed", context do
-    zone = service("app.test", ["mute.test", "gone.test", "two.test", "."])
+    too_long_to_search = String.duplicate(String.duplicate("x", 61) <> ".", 4) <> "test"
+    zone = service("app.test", ["mute.test", "gone.test", too_long_to_search, "two.test", "."])
     zone = Map.merge(zone, %{{"mute.test", :a} => :silent, {"slow.test", :srv} => :silent})
     {_server, beam} = start(context, zone, ["slow.test", "app.test", "three.test"])
     await_addresses(beam, [[], [2], [3]])
@@ -72,13 +74,11 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
     Await.until("it says so", fn -> "#{Lan.status(beam)}" end, &(&1 =~ "the other IP family"))
   end
 
-  test "the targets share the limit of 256 addresses", context do
-    targets = for n <- 1..12, do: "t#{n}.test"
-    addresses = for n <- 1..12, do: {{"t#{n}.test", :a}, for(m <- 1..22, do: {10, 77, n, m})}
-
-    {_server, beam} =
-      start(context, Enum.into(addresses, service("app.test", targets)), "app.test")
-
+  test "more records than fit into a packet are found, up to 256 addresses", context do
+    tasks = for n <- 1..40, do: {"task#{n}.test", for(m <- 1..7, do: {10, 77, n, m})}
+    zone = service("app.test", Enum.map(tasks, &elem(&1, 0)))
+    zone = Enum.into(tasks, zone, fn {name, addresses} -> {{name, :a}, addresses} end)
+    {_server, beam} = start(context, zone, "app")
     Await.until("it warns", fn -> Lan.warnings(beam) end, &(:seeds_cut in &1))
   end
 end
