@@ -28,7 +28,8 @@ defmodule NativeGossip.Diagnosis.Advice do
   @by_address "name each node by its host's address, with RELEASE_DISTRIBUTION=name and RELEASE_NODE=app@ADDRESS"
   @or_epmd "Without the flag, open epmd's port in the firewalls, for the cluster's network"
 
-  @same_epmd "This node has ERL_EPMD_PORT={epmd_port}. Check that the other one has the same"
+  @same_epmd "check that the other node has ERL_EPMD_PORT={epmd_port} too"
+  @unusual {:not, [nil, 4369]}
 
   # During a blue/green deploy, the two releases on a host share their port.
   @shared_port "Check whether nodes on one host share the UDP port, since only one of them gets a seed's packets"
@@ -83,10 +84,14 @@ defmodule NativeGossip.Diagnosis.Advice do
   ]
 
   @connection [
-    {[:epmd_refused, :epmd_filtered], [epmd_port: {:not, [nil, 4369]}],
-     "#{@same_epmd}, then the firewalls. #{left_out()}"},
-    {[:epmd_silent, :name_unregistered], [epmd_port: {:not, [nil, 4369]}],
-     "#{@same_epmd}, then run `epmd -names` on its host. #{left_out()}"},
+    {@at_epmd, [epmd_port: @unusual, resolver: :erl_epmd, port: nil, started_by: :mix],
+     "#{@mix_flag}. Without it, #{@same_epmd}"},
+    {@at_epmd, [epmd_port: @unusual, resolver: :erl_epmd, port: nil],
+     "#{@release_flag}. Without it, #{@same_epmd}"},
+    {[:epmd_refused, :epmd_filtered], [epmd_port: @unusual],
+     "First #{@same_epmd}, then open that TCP port in the firewalls, for the cluster's network. #{left_out()}"},
+    {[:epmd_silent, :name_unregistered], [epmd_port: @unusual],
+     "First #{@same_epmd}, then run `epmd -names` on that host. #{left_out()}"},
     {[:name_form, :name_forms], [started_by: :release],
      "Give the nodes the same kind of name: RELEASE_DISTRIBUTION=sname with RELEASE_NODE=app, " <>
        "or RELEASE_DISTRIBUTION=name with RELEASE_NODE=app@ADDRESS. #{left_out()}"},

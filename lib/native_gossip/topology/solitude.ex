@@ -7,18 +7,22 @@ defmodule NativeGossip.Topology.Solitude do
   alias NativeGossip.Topology.{Entry, Event}
 
   @doc """
-  The event for a node that has never heard a peer, unless that is to be expected. Seeds and a missing name have their own
-  warnings. Only the process that serves the loop may call this.
+  The event for a node that has never had a peer, unless that is to be expected. Only the process that serves the loop may call this.
   """
   @spec events(Entry.t()) :: [Event.t()]
   def events(%{native: native, options: options}) do
-    with true <- Native.counters(native).accepted == 0 and Node.alive?() and options.seeds == [],
-         status = Native.status(native),
-         false <- only_loopback?(status) or Address.loopback?(options.multicast_addr) do
-      [{:node_alone, %{broadcasts_refused: broadcasts_refused?(status)}}]
-    else
-      _expected -> []
-    end
+    status = Native.status(native)
+    alone? = status.counters[:accepted] == 0 and Node.list() == []
+
+    if alone? and not expected?(options, status),
+      do: [{:node_alone, %{broadcasts_refused: broadcasts_refused?(status)}}],
+      else: []
+  end
+
+  # Seeds and a missing name have their own warnings.
+  defp expected?(options, status) do
+    options.seeds != [] or not Node.alive?() or only_loopback?(status) or
+      Address.loopback?(options.multicast_addr)
   end
 
   @doc "The core counts the fallback broadcasts that aren't meant for this node, but doesn't report them."

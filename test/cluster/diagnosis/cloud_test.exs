@@ -89,8 +89,12 @@ defmodule NativeGossip.Cluster.Diagnosis.CloudTest do
     Mesh.await([gone, left_behind])
     Beam.stop(gone)
 
+    by_hand = Lan.child(Lan.beam(local, name: "e"), port: 4004)
+    true = Beam.call(by_hand, Node, :connect, [Lan.beam(local, name: "f").name])
+
     quiet = [
       left_behind,
+      by_hand,
       start(seeded, seeds: seeded.address, port: 4001),
       Lan.child(Lan.beam(unnamed, name: nil), port: 4002),
       Lan.child(Lan.beam(local, name: "c"), secret: nil),

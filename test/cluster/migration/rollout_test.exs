@@ -74,7 +74,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
 
   test "the manual's allow keeps two releases apart, and each together", %{hosts: hosts} do
     code = Manual.block("docs/upgrading.md", "the child, for nodes of the same release")
-    code = "[#{String.replace(code, "my-app.internal", "10.77.0.1")}]"
+    code = "[#{String.replace(code, "my-app-nodes", "10.77.0.1")}]"
 
     start = fn host, release ->
       beam =

@@ -149,6 +149,10 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
     for code <- [:epmd_refused, :epmd_filtered, :epmd_silent, :name_unregistered],
         facts <- [[], [heard?: true], [resolver: :erl_epmd]] do
       assert fix(code, [epmd_port: 4400] ++ facts, %Setup{}) =~ "ERL_EPMD_PORT=4400"
+
+      assert fix(code, [epmd_port: 4400] ++ facts, %Setup{}) =~ "-epmd_module" ==
+               (facts[:resolver] != nil)
+
       refute fix(code, [epmd_port: 4369] ++ facts, %Setup{}) =~ "ERL_EPMD_PORT"
     end
   end
