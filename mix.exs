@@ -112,7 +112,7 @@ defmodule NativeGossip.MixProject do
       "Getting started":
         ~w(README.md docs/installation.md docs/configuration.md docs/application.md docs/upgrading.md),
       "In production":
-        ~w(docs/operations.md docs/findings.md docs/containers.md docs/phoenix.md SECURITY.md docs/encryption.md),
+        ~w(docs/monitoring.md docs/troubleshooting.md docs/containers.md docs/phoenix.md SECURITY.md docs/encryption.md),
       Reference: ~w(docs/effects.md docs/performance.md docs/protocol.md CHANGELOG.md),
       Internals: ~w(ARCHITECTURE.md native/core/HEARTBEATS.md CONTRIBUTING.md),
       Licenses: ~w(LICENSE-MIT LICENSE-APACHE THIRD-PARTY.md)

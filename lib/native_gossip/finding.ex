@@ -22,7 +22,7 @@ defmodule NativeGossip.Finding do
   | `facts` | the values behind `seen`, for debugging |
 
   The tables show the advice for a node without options. A real node leaves out what its setup rules out, and
-  [Findings](findings.md) has the rarer causes.
+  [Findings](troubleshooting.md) has the rarer causes.
 
   ## This host
 

@@ -4,7 +4,7 @@ defmodule NativeGossip.Test.Firewall do
   alias NativeGossip.Dev.Namespace
   alias NativeGossip.Dev.Network.Host
 
-  @page "docs/operations.md"
+  @page "docs/monitoring.md"
 
   @doc "Gives a host the usual table. These directions drop all but the loopback and established connections."
   @spec close(Host.t(), [:input | :output]) :: :ok

@@ -19,7 +19,7 @@ defmodule Mix.Tasks.NativeGossip.Gen.Secret do
   @impl true
   def run([]) do
     IO.puts(Base.encode64(:crypto.strong_rand_bytes(@bytes)))
-    IO.puts(:stderr, "\nGive it to every node. For a running cluster, see docs/operations.md.")
+    IO.puts(:stderr, "\nGive it to every node. For a running cluster, see docs/monitoring.md.")
   end
 
   def run(_arguments), do: Mix.raise("mix native_gossip.gen.secret takes no arguments")

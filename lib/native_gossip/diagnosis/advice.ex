@@ -4,7 +4,7 @@ defmodule NativeGossip.Diagnosis.Advice do
   #
   # Each row has codes, conditions on the facts and the setup, and the advice. The first row that fits wins. If none does,
   # `Table` has the advice. It gives the action that most likely cures the node, and at most one more. Rarer checks belong
-  # in docs/findings.md.
+  # in docs/troubleshooting.md.
 
   import NativeGossip.Diagnosis.Caveats
 

@@ -246,7 +246,7 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
 
   test "the manual's rarer checks stand under real codes, each once" do
     codes =
-      for [_, cell] <- Regex.scan(~r/^\| (`[^|]+`) \|/m, File.read!("docs/findings.md")),
+      for [_, cell] <- Regex.scan(~r/^\| (`[^|]+`) \|/m, File.read!("docs/troubleshooting.md")),
           [_, code] <- Regex.scan(~r/`(\w+)`/, cell),
           do: code
 

@@ -73,7 +73,7 @@ defmodule NativeGossip.Topology.TurnsTest do
   end
 
   test "silent peers are explained with blocked schedulers too" do
-    assert File.read!("docs/findings.md") =~ ~r/`fell_silent`.*dirty IO schedulers/
+    assert File.read!("docs/troubleshooting.md") =~ ~r/`fell_silent`.*dirty IO schedulers/
 
     fields = %{
       group: {233, 252, 1, 32},
