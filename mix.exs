@@ -109,12 +109,12 @@ defmodule NativeGossip.MixProject do
 
   defp pages do
     [
-      "Getting started":
-        ~w(README.md docs/installation.md docs/configuration.md docs/application.md docs/upgrading.md),
-      "In production":
-        ~w(docs/monitoring.md docs/troubleshooting.md docs/containers.md docs/phoenix.md SECURITY.md docs/encryption.md),
-      Reference: ~w(docs/effects.md docs/performance.md docs/protocol.md CHANGELOG.md),
-      Internals: ~w(ARCHITECTURE.md native/core/HEARTBEATS.md CONTRIBUTING.md),
+      Guides:
+        ~w(README.md docs/deploying.md docs/containers.md docs/phoenix.md docs/encryption.md docs/application.md) ++
+          ~w(docs/monitoring.md docs/troubleshooting.md docs/changing.md docs/upgrading.md),
+      Reference:
+        ~w(docs/configuration.md docs/installation.md SECURITY.md docs/effects.md docs/performance.md CHANGELOG.md),
+      Internals: ~w(ARCHITECTURE.md docs/protocol.md native/core/HEARTBEATS.md CONTRIBUTING.md),
       Licenses: ~w(LICENSE-MIT LICENSE-APACHE THIRD-PARTY.md)
     ]
   end

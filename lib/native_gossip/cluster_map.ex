@@ -1,7 +1,7 @@
 defmodule NativeGossip.ClusterMap do
   @moduledoc """
   The cluster at a glance, as returned by `NativeGossip.map/2`. IEx and `IO.puts/1` print it as text,
-  [as in the manual](monitoring.md#see-the-whole-cluster).
+  [as in the manual](deploying.md#check).
 
   Up to 512 nodes are asked. Text and HTML show up to 200, starting with those that have findings.
 

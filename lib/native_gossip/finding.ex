@@ -22,7 +22,7 @@ defmodule NativeGossip.Finding do
   | `facts` | the values behind `seen`, for debugging |
 
   The tables show the advice for a node without options. A real node leaves out what its setup rules out, and
-  [Findings](troubleshooting.md) has the rarer causes.
+  [Troubleshooting](troubleshooting.md#findings) has the rarer causes.
 
   ## This host
 
@@ -81,7 +81,7 @@ defmodule NativeGossip.Finding do
 
   @doc false
   @spec manual() :: String.t()
-  def manual, do: ~S|the manual's page "Findings" for rarer causes|
+  def manual, do: ~S|the manual's page "Troubleshooting" for rarer causes|
 
   @doc false
   @spec sort([finding]) :: [finding] when finding: map

@@ -100,7 +100,7 @@ defmodule NativeGossip.Telemetry do
 
   @doc """
   Returns `Telemetry.Metrics` definitions for all events. For a dashboard, take
-  [the six recommended ones](monitoring.md#watch-it-in-production) instead.
+  [the six recommended ones](monitoring.md#metrics) instead.
 
   Each event except heartbeats has a counter, such as `native_gossip.peer.connected.count`. Refused packets are summed,
   and other measurements report their last value. The tags are `topology`, `cause`, `fault`, `warning` and `outcome`,

@@ -19,12 +19,39 @@ defmodule NativeGossip.Docs.ReferencesTest do
     end
   end
 
+  @sources Path.wildcard("lib/**/*.ex")
+
+  # ExDoc puts all pages into one folder.
+  test "each link in the docs of a module leads to an existing page and heading" do
+    links =
+      for source <- @sources, {file, _anchor} = link <- links(source), file =~ ".md", do: link
+
+    assert {"application.md", "tests"} in links
+
+    for {file, anchor} <- links do
+      assert page = Enum.find(@pages, &(Path.basename(&1) == file)), "there is no page #{file}"
+      assert anchor == nil or anchor in headings(page), "#{file} has no heading ##{anchor}"
+    end
+  end
+
+  test "each page or section that a message names exists" do
+    pattern = ~r/(?|\\?"([A-Z][\w ]+)\\?" in the manual|manual's page \\?"([\w ]+))/
+
+    named =
+      for source <- @sources, [_, title] <- Regex.scan(pattern, File.read!(source)), do: title
+
+    assert ["Firewall", "Troubleshooting", "From AuthenticatedGossip"] -- named == []
+
+    manual = Enum.map_join(Path.wildcard("docs/*.md"), &File.read!/1)
+    for title <- named, do: assert(manual =~ "# #{title}\n", "there is no heading #{title}")
+  end
+
   test "each file that a page names exists" do
     folders = "{lib,native,test,dev,bin,docs,config}"
     files = Enum.flat_map([folders, folders <> "/**"], &Path.wildcard/1)
 
     named = for page <- @pages, name <- files_named(page), do: {page, name}
-    assert {"README.md", "bin/test"} in named
+    assert {"CONTRIBUTING.md", "bin/test"} in named
 
     for {page, name} <- named do
       assert Enum.any?(files, &(&1 == name or String.ends_with?(&1, "/" <> name))),
@@ -96,7 +123,6 @@ defmodule NativeGossip.Docs.ReferencesTest do
           "doc/",
           "config.exs",
           "config/runtime.exs",
-          "config/test.exs",
           "bin/my_app"
         ],
         do: String.trim_trailing(word, "/")

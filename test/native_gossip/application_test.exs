@@ -93,7 +93,7 @@ defmodule NativeGossip.ApplicationTest do
 
   test "the manual's line silences the log, also after a restart of the topology", context do
     [quiet, other] = beams = for name <- ~w(a b), do: boot(context.epmd, name)
-    code = Manual.block(@page, "lib/my_app/application.ex, in start/2")
+    code = Manual.block("docs/monitoring.md", "lib/my_app/application.ex, in start/2")
     Beam.call(quiet, Code, :eval_string, [code])
     Enum.each(beams, &start_child(&1, context.port))
     Mesh.await(beams)

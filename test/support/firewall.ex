@@ -1,10 +1,11 @@
 defmodule NativeGossip.Test.Firewall do
-  @moduledoc "The firewall of \"Prepare the network\" in the manual, for the hosts of a test."
+  @moduledoc "The manual's firewall, for the hosts of a test."
 
   alias NativeGossip.Dev.Namespace
   alias NativeGossip.Dev.Network.Host
 
-  @page "docs/monitoring.md"
+  @deploying "docs/deploying.md"
+  @other_firewalls "docs/configuration.md"
 
   @doc "Gives a host the usual table. These directions drop all but the loopback and established connections."
   @spec close(Host.t(), [:input | :output]) :: :ok
@@ -20,10 +21,16 @@ defmodule NativeGossip.Test.Firewall do
     Namespace.run(host.enter, ["nft", "table inet filter { #{Enum.join(chains, " ")} }"])
   end
 
-  @doc "The manual's commands in their order, with the network of the tests."
+  @doc "The commands of Deploying in their order, with the network of the tests."
+  @spec incoming_rules :: [String.t()]
+  def incoming_rules, do: rules_of(@deploying)
+
+  @doc "Those, and the commands for a host that also filters what goes out."
   @spec rules :: [String.t()]
-  def rules do
-    for [_, rule] <- Regex.scan(~r/^# (nft .*)$/m, File.read!(@page)) do
+  def rules, do: incoming_rules() ++ rules_of(@other_firewalls)
+
+  defp rules_of(page) do
+    for [_, rule] <- Regex.scan(~r/^# (nft .*)$/m, File.read!(page)) do
       String.replace(rule, "10.0.0.", "10.77.0.")
     end
   end
@@ -39,7 +46,7 @@ defmodule NativeGossip.Test.Firewall do
     }
 
     rules = for rule <- rules(), do: String.replace(rule, Map.keys(changes), &changes[&1])
-    [_, link_local] = Regex.run(~r/`(nft .*?fe80.*?)`/, File.read!(@page))
+    [_, link_local] = Regex.run(~r/`(nft .*?fe80.*?)`/, File.read!(@other_firewalls))
     rules ++ [String.replace(List.last(rules), "fd00:77::/64", "fe80::/10"), link_local]
   end
 
@@ -51,7 +58,10 @@ defmodule NativeGossip.Test.Firewall do
   @spec pinned_ports :: [String.t()]
   def pinned_ports do
     [flags] =
-      Regex.run(~r/-kernel inet_dist_listen_min \d+ inet_dist_listen_max \d+/, File.read!(@page))
+      Regex.run(
+        ~r/-kernel inet_dist_listen_min \d+ inet_dist_listen_max \d+/,
+        File.read!(@deploying)
+      )
 
     String.split(flags)
   end

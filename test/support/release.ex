@@ -19,22 +19,28 @@ defmodule NativeGossip.Test.Release do
 
   @doc """
   Makes the release of this name in `folder`; returns it. `neighbour` has Erlang in it, and `bare` has not.
-  Its templates and overlays are those in `rel` in that folder, if there are any. `project` is the folder of another project.
+  Its templates and overlays are those in `rel` in that folder, if there are any. `project` is the folder of another project, whose only release is `my_app`.
   """
   @spec make(Path.t(), String.t(), Path.t()) :: Path.t()
   def make(folder, name \\ "neighbour", project \\ @project) do
     release = Path.join(folder, name)
+    build = Path.join(Path.dirname(Mix.Project.build_path()), "neighbour")
 
     environment = [
       {"MIX_ENV", "prod"},
       {"REL", Path.join(folder, "rel")},
-      {"MIX_BUILD_PATH", Path.join(Path.dirname(Mix.Project.build_path()), "neighbour")},
+      {"MIX_BUILD_PATH", build},
       {"LIBCLUSTER_PATH", System.get_env("LIBCLUSTER_PATH", @stand_in)}
     ]
 
-    # All releases share one build, so they take turns.
-    arguments = ["release", name, "--path", release]
-    make = fn -> run!("mix", arguments, cd: project, env: environment) end
+    # All releases share one build, so they take turns. Mix would take one `my_app` for another.
+    names = if project == @project, do: [name], else: []
+
+    make = fn ->
+      _files = File.rm_rf!("#{build}/lib/my_app")
+      run!("mix", ["release" | names] ++ ["--path", release], cd: project, env: environment)
+    end
+
     :ok = :global.trans({__MODULE__, self()}, make, [node()])
     release
   end

@@ -19,7 +19,11 @@ defmodule Mix.Tasks.NativeGossip.Gen.Secret do
   @impl true
   def run([]) do
     IO.puts(Base.encode64(:crypto.strong_rand_bytes(@bytes)))
-    IO.puts(:stderr, "\nGive it to every node. For a running cluster, see docs/monitoring.md.")
+
+    IO.puts(
+      :stderr,
+      ~s(\nGive it to every node. If they are running, see "Changing a running cluster" in the manual.)
+    )
   end
 
   def run(_arguments), do: Mix.raise("mix native_gossip.gen.secret takes no arguments")

@@ -31,8 +31,8 @@ defmodule NativeGossip.Diagnosis.Advice do
   @same_epmd "check that the other node has ERL_EPMD_PORT={epmd_port} too"
   @unusual {:not, [nil, 4369]}
 
-  # During a blue/green deploy, the two releases on a host share their port.
-  @shared_port "Check whether nodes on one host share the UDP port, since only one of them gets a seed's packets"
+  # During a blue/green deploy, the two releases on a host share their port. Only one of them gets a seed's packets.
+  @shared_port "If nodes on one host share the UDP port, give each its own"
 
   @errors [
     {[:seeds | Table.codes(:host)], [error: :emfile],
@@ -44,7 +44,7 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:socket, [error: :eaddrinuse],
      "Stop the program that holds the port, or choose another port on all nodes. #{splits()}"},
     {:seeds, [error: :econnrefused],
-     "Check that a node runs there with that UDP port, which Docker only publishes with /udp. Then check its firewall. #{tcp_first()}"},
+     "Check that a node runs there with that UDP port (in Docker, with /udp), then its firewall. #{tcp_first()}"},
     {[:send_by, :send_to, :join, :seeds, :to_unanswered], [error: :ehostunreach, os: :darwin],
      "Allow your terminal or editor under System Settings > Privacy & Security > Local Network. Then check the routes"}
   ]

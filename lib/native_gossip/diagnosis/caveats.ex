@@ -14,8 +14,7 @@ defmodule NativeGossip.Diagnosis.Caveats do
 
   @spec in_rounds() :: String.t()
   def in_rounds,
-    do:
-      ~S|A new secret splits a running cluster, unless you take the rounds in the manual's page "Operations"|
+    do: ~S|To avoid a split, follow "Changing a running cluster" in the manual|
 
   @doc "Both ends report a mismatch, so the node that is wrong reports it about each healthy one."
   @spec left_out() :: String.t()
@@ -28,6 +27,6 @@ defmodule NativeGossip.Diagnosis.Caveats do
   @doc "A node that is heard but can't be dialled makes `global` cut others."
   @spec tcp_first() :: String.t()
   def tcp_first do
-    ~S|For the cluster's network only, open the TCP ports of epmd and the distribution first, then UDP port {udp_port} (see "Prepare the network" in the manual)|
+    ~S|Open TCP first, then UDP port {udp_port}, only to the cluster's network (see "Firewall" in the manual)|
   end
 end

@@ -171,7 +171,7 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @network [
     {:seeds_silent, :warning, "no other node is heard, and seeds don't answer, including {some}",
-     "Check the seed's address, then the provider's firewall. #{tcp_first()}. " <>
+     "Check the address, then the provider's firewall. #{tcp_first()}. " <>
        "A seed with another secret or label is silent too"},
     {:no_answer, :warning, "{node} didn't answer within {timeout_ms}",
      "Check whether it is suspended, overloaded or cut off"},

@@ -110,7 +110,7 @@ defmodule NativeGossip.Options.Schema do
       type: {:integer, 2_000..3_600_000},
       default: nil,
       doc:
-        "disconnect a peer after this many ms without a heartbeat or any other sign of life, instead of waiting for `net_ticktime`. Read [the warning](monitoring.md#dead-hosts-and-new-addresses) first"
+        "disconnect a peer after this many ms without a heartbeat or any other sign of life, instead of waiting for `net_ticktime`. Read [the warning](configuration.md#dead-hosts) first"
     ],
     repair: [
       type: {:some_of, @repairs},

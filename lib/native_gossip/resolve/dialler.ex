@@ -6,6 +6,13 @@ defmodule NativeGossip.Resolve.Dialler do
   # asks epmd, and no way waits long for another. So a node that Erlang can dial without help is still reached as quickly.
   # There are two exceptions: a TLS dial that would cross the peer's own waits, and a route that seems sure isn't raced.
   #
+  # In two cases, a dial goes to a node's old port and fails. In both, the node is back on another port, without heartbeats:
+  #
+  #   * Another node has taken the old port, and epmd takes longer than the lead of Erlang's way.
+  #   * The node still counts as heard: it was killed while it wasn't connected, or a last heartbeat arrived after its
+  #     connection had closed, which `System.halt/1` can cause. That ends when it counts as silent, or with one failed
+  #     attempt of the strategy if the old port is free.
+  #
   # A node is *heard* if its heartbeats arrive here. Its *place* is what they say about its addresses and its port
   # (`t:Native.place/0`). Nothing here waits for a topology's loop.
 
@@ -104,7 +111,8 @@ defmodule NativeGossip.Resolve.Dialler do
       expected?(target)
   end
 
-  # `global` stops expecting a peer once another node has lost it. No dial will come from there then.
+  # `global` stops expecting a peer once another node has lost it. No dial will come from there then. No node reports
+  # that if all of the peer's peers die with it, or with `prevent_overlapping_partitions false`.
   defp wait_while_expected(target) do
     Process.sleep(@introduction_pause)
     if expected?(target), do: wait_while_expected(target), else: :ok

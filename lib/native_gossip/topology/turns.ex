@@ -4,7 +4,8 @@ defmodule NativeGossip.Topology.Turns do
   # If there are more loops than that, they serve in groups that take turns. The clock says whose turn it is, so the loops
   # needn't talk to each other.
   #
-  # No loop waits for packets on the last scheduler that is free. It polls instead, and waits outside the NIF.
+  # No loop waits for packets on the last scheduler that is free. It polls instead, and waits outside the NIF. A loop
+  # notices that the application has taken all others when its slice ends, so within two seconds.
 
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Directory, Entry, Event}

@@ -19,7 +19,7 @@ defmodule NativeGossip.Cluster.Application.ConsoleTest do
   test "the manual's console costs no connection, also while a node crashes and returns",
        context do
     %{hosts: [host, _, last_host], beams: [one, two, three]} = context
-    words = "docs/monitoring.md" |> Manual.block("a console") |> String.split()
+    words = "docs/deploying.md" |> Manual.block("a console") |> String.split()
     console = Lan.beam(host, name: "console", args: for("--hidden" <- words, do: "-hidden"))
     Lan.count_losses(two)
     Global.connect(console, one)

@@ -15,7 +15,7 @@ defmodule NativeGossip.Cluster.Application.LeavingTest do
     Enum.each(others, &Lan.count_losses/1)
 
     Beam.call(leaver, Code, :eval_string, [
-      Manual.block("docs/monitoring.md", "leave the cluster")
+      Manual.block("docs/changing.md", "leave the cluster")
     ])
 
     Mesh.await(others)

@@ -8,7 +8,7 @@ defmodule NativeGossip.Cluster.Application.SlowHandshakeTest do
   defp start(host, flags), do: host |> Lan.beam(args: flags ++ Lan.resolve_flag()) |> Lan.child()
 
   defp recipe do
-    block = Manual.block("docs/monitoring.md", "rel/vm.args.eex, for slow handshakes")
+    block = Manual.block("docs/configuration.md", "rel/vm.args.eex, for slow handshakes")
     [_comment, flags] = String.split(block, "\n", parts: 2)
     String.split(flags)
   end

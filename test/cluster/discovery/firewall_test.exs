@@ -152,7 +152,7 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
   end
 
   test "each Windows rule names the cluster's network" do
-    rules = Regex.scan(~r/^> New-NetFirewallRule .*$/m, File.read!("docs/monitoring.md"))
+    rules = Regex.scan(~r/^> New-NetFirewallRule .*$/m, File.read!("docs/configuration.md"))
     assert [_tcp, _udp] = rules
     for [rule] <- rules, do: assert(rule =~ "-RemoteAddress 10.0.0.0/24")
   end

@@ -1,5 +1,5 @@
 defmodule NativeGossip.Cluster.Migration.RolloutTest do
-  @moduledoc "The steps of `docs/upgrading.md`, on three hosts without DNS. There is never a second singleton."
+  @moduledoc "The steps of `docs/upgrading.md` and `docs/changing.md`, on three hosts without DNS. There is never a second singleton."
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
@@ -144,7 +144,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
   end
 
   defp children(title) do
-    block = Manual.block("docs/upgrading.md", title)
+    block = Manual.block("docs/changing.md", title)
     code = String.replace(block, ~S|System.get_env("GOSSIP_SECRET")|, inspect(@secret))
     elem(Code.eval_string("[#{code}]"), 0)
   end

@@ -254,20 +254,6 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
     assert codes -- Enum.map(Table.codes(:all), &Atom.to_string/1) == []
   end
 
-  test "the manual has the headings that advice names", %{all: all} do
-    manual = Enum.map_join(Path.wildcard("docs/*.md"), &File.read!/1)
-
-    named =
-      for {_, _, fix} <- all,
-          fix =~ "manual",
-          [_, title] <- Regex.scan(~r/"([A-Z][\w ]+)"/, fix),
-          uniq: true,
-          do: title
-
-    assert named != []
-    for title <- named, do: assert(manual =~ "# #{title}\n")
-  end
-
   test "the label and the patterns are part of what was seen" do
     setup = setup_of(cluster: "blue", allow: "a*")
     assert Finding.new(:cluster, [source: {10, 0, 0, 6}], setup).seen =~ ~s("blue")

@@ -1,0 +1,44 @@
+for way <- [:topology, :child] do
+  defmodule Module.concat(NativeGossip.Project.Release.DeployingTest, Macro.camelize("#{way}")) do
+    @moduledoc "A new project, made from the text of the README and of Deploying, on two hosts without DNS."
+    use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
+
+    alias NativeGossip.Dev.{Lan, OsProcess}
+    alias NativeGossip.Dev.Network.Filter
+    alias NativeGossip.Test.{Deployment, Firewall, Release}
+
+    @moduletag :tmp_dir
+
+    for multicast? <- [true, false] do
+      test "it forms a cluster behind the firewall, #{if multicast?, do: "with", else: "without"} multicast",
+           %{network: network, tmp_dir: folder} do
+        options = if unquote(multicast?), do: [], else: [Deployment.seeds()]
+        release = Deployment.build(folder, unquote(way), options)
+        [accepting, dropping] = hosts = Enum.map(5..6, &Lan.host(network, &1))
+        Firewall.close(dropping, [:input])
+
+        for host <- hosts do
+          Firewall.run(host, Firewall.incoming_rules())
+          unless unquote(multicast?), do: Filter.only_unicast(host)
+        end
+
+        [one, other] = Enum.map([accepting, dropping], &Deployment.install(release, &1))
+        [crashing, staying] = Enum.map([one, other], &Deployment.start/1)
+        await_whole(one)
+        assert Release.output(staying) =~ ~s(connected to :my_app@room5)
+        refute Release.output(crashing) <> Release.output(staying) =~ "[warning]"
+
+        {:os_pid, os_pid} = Port.info(crashing, :os_pid)
+        OsProcess.kill(os_pid)
+        Release.await_exit(crashing)
+        Deployment.start(one)
+        Enum.each([one, other], &await_whole/1)
+      end
+    end
+
+    defp await_whole(node) do
+      whole? = &(&1 =~ "2 nodes, 2 answered" and &1 =~ "Nothing wrong found")
+      Release.await("the map is whole", fn -> Deployment.check(node) end, whole?)
+    end
+  end
+end
