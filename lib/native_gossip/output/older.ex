@@ -3,6 +3,9 @@ defmodule NativeGossip.Output.Older do
   # During a rolling upgrade, one node prints the results of another. This fills in the fields that earlier versions lack. If
   # a default would be a claim about that node, the field is `:unknown`, which prints nothing.
 
+  # The maps have the shapes of all versions, which the specs would otherwise have to list.
+  @dialyzer :no_underspecs
+
   @status %{
     findings: [],
     unheard: [],
