@@ -13,9 +13,10 @@ defmodule NativeGossip.Repair.Settled do
   @old_ms 5_000
   @ping_ms 100
 
-  # `unasked` has the time at which a connection began, until its peer is first asked. `waiting` has the callers of each
-  # open question, and `settled` has this node's side at the time of a yes.
-  defstruct unasked: %{}, waiting: %{}, settled: %{}
+  # `since` has the time at which a connection began, for as long as its peer may be taken for frozen. That ends with an
+  # answer, or with a question while the connection is young. `waiting` has the callers of each open question, and
+  # `settled` has this node's side at the time of a yes.
+  defstruct since: %{}, waiting: %{}, settled: %{}
 
   @type sides :: %{node => NameExchange.side()}
 
@@ -25,7 +26,7 @@ defmodule NativeGossip.Repair.Settled do
   @doc "Whether the names of all these connections are settled. This waits for the peers that haven't confirmed that yet."
   @spec all?(sides) :: boolean
   def all?(sides) do
-    requests = for side <- sides, do: {side, :gen_server.send_request(__MODULE__, {:ask, side})}
+    requests = for question <- sides, do: {question, request(question)}
 
     # A connection may have been replaced while another peer took its time.
     Enum.all?(requests, &answer/1) and current(Map.keys(sides)) == sides
@@ -38,14 +39,18 @@ defmodule NativeGossip.Repair.Settled do
     end
   end
 
-  @doc "The old connections whose peers were never asked, and don't answer a ping now."
+  @doc "The old connections whose peers don't answer a ping now. Such a peer may only be slow, so it is asked for next time."
   @spec frozen() :: sides
   def frozen do
     old = GenServer.call(__MODULE__, :old, :infinity)
     options = [max_concurrency: length(old) + 1, timeout: @ping_ms, on_timeout: :kill_task]
     pings = Task.async_stream(old, &Global.ping(node(), &1), options)
-    current(for {peer, {:exit, :timeout}} <- Enum.zip(old, pings), do: peer)
+    silent = current(for {peer, {:exit, :timeout}} <- Enum.zip(old, pings), do: peer)
+    _requests = for {_peer, %{state: :done}} = question <- silent, do: request(question)
+    silent
   end
+
+  defp request(question), do: :gen_server.send_request(__MODULE__, {:ask, question})
 
   defp current([]), do: %{}
   defp current(peers), do: Map.take(NameExchange.sides(), peers)
@@ -53,12 +58,12 @@ defmodule NativeGossip.Repair.Settled do
   @impl true
   def init([]) do
     :ok = :net_kernel.monitor_nodes(true)
-    {:ok, %__MODULE__{unasked: Map.new(Node.list(), &{&1, now()})}}
+    {:ok, %__MODULE__{since: Map.new(Node.list(), &{&1, now()})}}
   end
 
   @impl true
   def handle_call(:old, _from, state) do
-    {:reply, for({peer, since} <- state.unasked, now() - since >= @old_ms, do: peer), state}
+    {:reply, Enum.filter(Map.keys(state.since), &old?(state, &1)), state}
   end
 
   def handle_call({:ask, {peer, side} = question}, from, state) do
@@ -72,22 +77,25 @@ defmodule NativeGossip.Repair.Settled do
   defp ask(state, {peer, side} = question, from) do
     server = self()
     spawn_link(fn -> send(server, {:answer, question, NameExchange.settled?(peer, side)}) end)
-    waiting = Map.put(state.waiting, question, [from])
-    %{state | unasked: Map.delete(state.unasked, peer), waiting: waiting}
+    since = if old?(state, peer), do: state.since, else: Map.delete(state.since, peer)
+    %{state | since: since, waiting: Map.put(state.waiting, question, [from])}
   end
+
+  defp old?(state, peer), do: now() - Map.get(state.since, peer, now()) >= @old_ms
 
   @impl true
   def handle_info({:answer, {peer, side} = question, settled?}, state) do
     {callers, state} = pop_in(state.waiting[question])
     Enum.each(callers, &GenServer.reply(&1, settled?))
+    state = %{state | since: Map.delete(state.since, peer)}
     {:noreply, if(settled?, do: put_in(state.settled[peer], side), else: state)}
   end
 
-  def handle_info({:nodeup, peer}, state), do: {:noreply, put_in(state.unasked[peer], now())}
+  def handle_info({:nodeup, peer}, state), do: {:noreply, put_in(state.since[peer], now())}
 
   def handle_info({:nodedown, peer}, state) do
     {:noreply,
-     %{state | unasked: Map.delete(state.unasked, peer), settled: Map.delete(state.settled, peer)}}
+     %{state | since: Map.delete(state.since, peer), settled: Map.delete(state.settled, peer)}}
   end
 
   def handle_info(_stray, state), do: {:noreply, state}

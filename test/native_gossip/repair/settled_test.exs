@@ -140,6 +140,21 @@ end
 defmodule NativeGossip.Repair.SettledTest.Old do
   use NativeGossip.Repair.SettledTest.Case, async: true
 
+  test "a peer that was only slow has been asked meanwhile",
+       %{new: new, owner: owner} = context do
+    join(context)
+    Global.drop_names(new, owner)
+    let_connections_age()
+
+    :ok = Beam.call(owner, :sys, :suspend, [:global_name_server])
+    questions = count_calls(owner, {:global, :info, 0})
+    refute names_missing?(new, 3_600_000)
+    :ok = Beam.call(owner, :sys, :resume, [:global_name_server])
+
+    Await.until("it is asked", questions, &(&1 > 0))
+    Await.until("the loss is noticed", fn -> names_missing?(new, 0) end, & &1)
+  end
+
   test "checks share one question, which a silent peer has to answer however old it gets",
        context do
     %{new: new, owner: owner} = context
@@ -147,7 +162,11 @@ defmodule NativeGossip.Repair.SettledTest.Old do
     questions = count_calls(owner, {:global, :info, 0})
     :ok = Beam.call(owner, :sys, :suspend, [:global_name_server])
 
-    # The child asks whatever the connection's age.
+    # This makes the connections young, however long the start has taken.
+    for step <- [:terminate_child, :restart_child],
+        do:
+          Beam.call(new, Supervisor, step, [NativeGossip.Application, NativeGossip.Repair.Settled])
+
     assert {:error, _names_missing} = start_child(new, 1_000)
     let_connections_age()
     for _check <- 1..2, do: assert(names_missing?(new, 0))
