@@ -285,6 +285,15 @@ defmodule NativeGossip.Otp do
     {{local.addr, local.port}, {remote.addr, remote.port}}
   end
 
+  @doc "The domains in which the resolver searches for a name. `:inet.get_rc/0` lacks them until the first query."
+  @spec search_domains() :: [charlist]
+  def search_domains do
+    or_else([], fn ->
+      _ = :inet_db.res_update_conf()
+      :inet_db.get_searchlist()
+    end)
+  end
+
   ## Fallbacks
 
   @doc "The result of a function, or the fallback if it raises, exits or throws."

@@ -2,12 +2,15 @@ defmodule NativeGossip.Topology.Dns do
   @moduledoc false
   # What the name of a seed stands for: its addresses, or if it has none, those of its SRV records' targets.
 
-  alias NativeGossip.Options
+  alias NativeGossip.{Options, Otp}
   alias NativeGossip.Options.Address
   alias NativeGossip.Topology.Deadline
 
   # In ms, for the SRV records and for each target. That is well below the timeout of a name, so a target that gets no answer doesn't cost the others.
   @query_ms 2_000
+
+  # In ms. A name server that works has answered by then.
+  @head_start 400
 
   @type answer :: {:ok, [:inet.ip_address(), ...]} | {:error, term}
 
@@ -53,8 +56,8 @@ defmodule NativeGossip.Topology.Dns do
 
   # This is the order of `:inet_res`. Its own search would hide the error for one name behind that for the next.
   defp candidates(name) do
-    domains = for {:search, domains} <- :inet.get_rc(), domain <- domains, do: domain
-    searched = for domain <- domains, do: ~c"#{name}.#{String.trim("#{domain}", ".")}."
+    searched =
+      for domain <- Otp.search_domains(), do: ~c"#{name}.#{String.trim("#{domain}", ".")}."
 
     cond do
       String.ends_with?(name, ".") -> [~c"#{name}"]
@@ -63,11 +66,30 @@ defmodule NativeGossip.Topology.Dns do
     end
   end
 
-  # OTP 28 and 29 take a truncated answer for an error, instead of asking again over TCP. Seven long names are enough for that.
+  # OTP 28 and 29 take a truncated answer for an error, and seven long names are enough for that. They then wait for the other
+  # name servers instead of asking again over TCP.
   defp srv_records(name) do
+    case Deadline.first(
+           [fn -> over_udp(name) end, fn -> over_tcp(name) end],
+           @head_start,
+           @query_ms
+         ) do
+      {:ok, records} -> records
+      {:error, _reason} -> []
+    end
+  end
+
+  defp over_udp(name) do
     case :inet_res.getbyname(name, :srv) do
-      {:error, :formerr} -> :inet_res.lookup(name, :in, :srv, usevc: true)
-      answer -> records(answer)
+      {:error, :formerr} -> :error
+      answer -> {:ok, records(answer)}
+    end
+  end
+
+  defp over_tcp(name) do
+    case :inet_res.lookup(name, :in, :srv, usevc: true, timeout: div(@head_start, 2)) do
+      [] -> :error
+      records -> {:ok, records}
     end
   end
 

@@ -52,6 +52,12 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
     assert for({"two.test", type} <- NameServer.queries(server), do: type) == [:a]
   end
 
+  test "the doctor, which only looks once, searches for a short name too", context do
+    zone = service("app.test", ["three.test"])
+    {_server, host} = NameServer.start(hd(context.hosts), context.tmp_dir, zone)
+    assert "#{Lan.doctor(Lan.beam(host, name: nil), config: [seeds: "app"])}" =~ "app: 10.77.0.3"
+  end
+
   test "a query without an answer costs no other target, and no other seed", context do
     too_long_to_search = String.duplicate(String.duplicate("x", 61) <> ".", 4) <> "test"
     zone = service("app.test", ["mute.test", "gone.test", too_long_to_search, "two.test", "."])
@@ -78,7 +84,14 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
     tasks = for n <- 1..40, do: {"task#{n}.test", for(m <- 1..7, do: {10, 77, n, m})}
     zone = service("app.test", Enum.map(tasks, &elem(&1, 0)))
     zone = Enum.into(tasks, zone, fn {name, addresses} -> {{name, :a}, addresses} end)
-    {_server, beam} = start(context, zone, "app")
+
+    # A second name server is down.
+    [host, silent | _] = context.hosts
+    Filter.drop_udp(silent, :input, 53)
+    {_server, host} = NameServer.start(host, context.tmp_dir, zone)
+    File.write!("#{context.tmp_dir}/resolv.conf", "nameserver #{silent.address}\n", [:append])
+
+    beam = Lan.child(Lan.room(host), seeds: "app")
     Await.until("it warns", fn -> Lan.warnings(beam) end, &(:seeds_cut in &1))
   end
 end
