@@ -39,7 +39,7 @@ defmodule NativeGossip.Repair.Settled do
     end
   end
 
-  @doc "The old connections whose peers don't answer a ping now. Such a peer may only be slow, so it is asked for next time."
+  @doc "The old connections whose peers don't answer a ping now. Such a peer may only be slow, so it is asked, and a later check has its answer."
   @spec frozen() :: sides
   def frozen do
     old = GenServer.call(__MODULE__, :old, :infinity)

@@ -81,13 +81,14 @@ defmodule NativeGossip.Topology.Dns do
 
   defp over_udp(name) do
     case :inet_res.getbyname(name, :srv) do
-      {:error, :formerr} -> :error
+      {:error, reason} when reason != :nxdomain -> :error
       answer -> {:ok, records(answer)}
     end
   end
 
+  # Over TCP, each name server gets five times this timeout.
   defp over_tcp(name) do
-    case :inet_res.lookup(name, :in, :srv, usevc: true, timeout: div(@head_start, 2)) do
+    case :inet_res.lookup(name, :in, :srv, usevc: true, timeout: 100) do
       [] -> :error
       records -> {:ok, records}
     end

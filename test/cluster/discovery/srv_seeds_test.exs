@@ -80,18 +80,20 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
     Await.until("it says so", fn -> "#{Lan.status(beam)}" end, &(&1 =~ "the other IP family"))
   end
 
-  test "more records than fit into a packet are found, up to 256 addresses", context do
-    tasks = for n <- 1..40, do: {"task#{n}.test", for(m <- 1..7, do: {10, 77, n, m})}
-    zone = service("app.test", Enum.map(tasks, &elem(&1, 0)))
-    zone = Enum.into(tasks, zone, fn {name, addresses} -> {{name, :a}, addresses} end)
+  for second <- ["is silent", "refuses"] do
+    test "more records than fit into a packet are found, up to 256 addresses, if a second name server #{second}",
+         context do
+      tasks = for n <- 1..40, do: {"task#{n}.test", for(m <- 1..7, do: {10, 77, n, m})}
+      zone = service("app.test", Enum.map(tasks, &elem(&1, 0)))
+      zone = Enum.into(tasks, zone, fn {name, addresses} -> {{name, :a}, addresses} end)
 
-    # A second name server is down.
-    [host, silent | _] = context.hosts
-    Filter.drop_udp(silent, :input, 53)
-    {_server, host} = NameServer.start(host, context.tmp_dir, zone)
-    File.write!("#{context.tmp_dir}/resolv.conf", "nameserver #{silent.address}\n", [:append])
+      [host, dead | _] = context.hosts
+      if unquote(second == "is silent"), do: Filter.drop_udp(dead, :input, 53)
+      {_server, host} = NameServer.start(host, context.tmp_dir, zone)
+      File.write!("#{context.tmp_dir}/resolv.conf", "nameserver #{dead.address}\n", [:append])
 
-    beam = Lan.child(Lan.room(host), seeds: "app")
-    Await.until("it warns", fn -> Lan.warnings(beam) end, &(:seeds_cut in &1))
+      beam = Lan.child(Lan.room(host), seeds: "app")
+      Await.until("it warns", fn -> Lan.warnings(beam) end, &(:seeds_cut in &1))
+    end
   end
 end

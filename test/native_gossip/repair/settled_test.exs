@@ -153,6 +153,9 @@ defmodule NativeGossip.Repair.SettledTest.Old do
 
     Await.until("it is asked", questions, &(&1 > 0))
     Await.until("the loss is noticed", fn -> names_missing?(new, 0) end, & &1)
+
+    :ok = Beam.call(owner, :sys, :suspend, [:global_name_server])
+    assert names_missing?(new, 0)
   end
 
   test "checks share one question, which a silent peer has to answer however old it gets",
