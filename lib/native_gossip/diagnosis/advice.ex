@@ -32,7 +32,7 @@ defmodule NativeGossip.Diagnosis.Advice do
   @unusual {:not, [nil, 4369]}
 
   # During a blue/green deploy, the two releases on a host share their port. Only one of them gets a seed's packets.
-  @shared_port "Check whether nodes on one host share the UDP port"
+  @shared_port "Check whether nodes share the UDP port on a seed's host"
 
   @errors [
     {[:seeds | Table.codes(:host)], [error: :emfile],

@@ -69,11 +69,9 @@ defmodule NativeGossip.Topology.Dns do
   # OTP 28 and 29 take a truncated answer for an error, and seven long names are enough for that. They then wait for the other
   # name servers instead of asking again over TCP.
   defp srv_records(name) do
-    case Deadline.first(
-           [fn -> over_udp(name) end, fn -> over_tcp(name) end],
-           @head_start,
-           @query_ms
-         ) do
+    queries = [fn -> over_udp(name) end, fn -> over_tcp(name) end]
+
+    case Deadline.first(queries, @head_start, @query_ms) do
       {:ok, records} -> records
       {:error, _reason} -> []
     end

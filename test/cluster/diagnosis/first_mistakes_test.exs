@@ -44,7 +44,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
     assert "#{Lan.doctor(Lan.beam(walled, name: nil), config: [port: 4000])}" =~ "UDP port 4000"
 
     for rule <- Firewall.rules() do
-      Firewall.add(walled, String.replace(rule, "45892", "4000"))
+      Firewall.run(walled, [String.replace(rule, "45892", "4000")])
       Lan.await_heartbeats(new, 3)
     end
 
