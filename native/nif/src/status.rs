@@ -41,6 +41,7 @@ pub(crate) fn status_map<'a>(env: Env<'a>, status: &Status) -> Term<'a> {
         unconnected: status.census.unconnected,
         problems: problems.collect::<Vec<_>>(),
         faults: faults.collect::<Vec<_>>(),
+        early_faults: status.early_faults.iter().map(|fault| fault_map(env, fault)).collect::<Vec<_>>(),
         twin: status.twin.map(|twin| map!(env, { source: endpoint(&twin.source), waiting: twin.is_waiting })),
     })
 }

@@ -198,3 +198,36 @@ fn a_node_that_does_not_look_for_peers_or_has_one_reports_nothing() {
         assert_eq!(silent_after_a_minute(&mut me, wait), []);
     }
 }
+
+fn early_faults(me: &Machine) -> Vec<Fault> {
+    me.node.status(at(me.now)).early_faults
+}
+
+#[test]
+fn the_status_has_the_faults_of_seeds_before_they_are_raised() {
+    let mut me = machine(&["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
+    (0..7).for_each(|_| refuse_at_second_host(&mut me));
+
+    for _second in 0..5 {
+        let faults = early_faults(&me);
+        let [Fault::Seeds { some: failing, .. }, Fault::SeedsSilent { some: silent }] = &faults[..]
+        else {
+            panic!("{faults:?}")
+        };
+        assert_eq!(failing, &[port_of("10.0.0.2")]);
+        assert_eq!(silent, &[port_of("10.0.0.3")]);
+        assert!(me.node.status(at(me.now)).faults.is_empty());
+        refuse_at_second_host(&mut me);
+    }
+}
+
+#[test]
+fn a_seed_whose_packets_were_refused_is_not_silent_early() {
+    let mut me = machine(&["10.0.0.2"]);
+    wait(&mut me);
+    assert_eq!(early_faults(&me).len(), 1);
+
+    me.hear("10.0.0.2", ip("10.0.0.1"), b"no heartbeat");
+    me.pass(secs(10));
+    assert_eq!(early_faults(&me), []);
+}

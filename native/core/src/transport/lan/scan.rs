@@ -53,6 +53,13 @@ impl Scan {
         self.all().any(|found| found.address == address)
     }
 
+    /// Whether a packet to this address arrives at this host.
+    pub(crate) fn leads_here(&self, address: IpAddr) -> bool {
+        let is_broadcast =
+            address == Ipv4Addr::BROADCAST || self.broadcast_for(address) == Some(address);
+        address.is_loopback() || self.has_address(address) || is_broadcast
+    }
+
     pub(crate) fn interface_name(&self, index: Option<u32>) -> Option<String> {
         self.interface(index).map(|found| found.name.clone())
     }

@@ -18,6 +18,8 @@ const NAMED_IN_FAULT: usize = 6;
 pub(super) struct Answer {
     /// When the first heartbeat was sent that no packet has followed.
     awaited_since: Option<Time>,
+    /// Any packet has ever come back.
+    has_come: bool,
     /// When a heartbeat from there was last accepted.
     heard_at: Option<Time>,
     /// That heartbeat was a goodbye.
@@ -42,6 +44,13 @@ impl Answer {
     /// A packet came back. Even one that is refused has a finding that says more than silence.
     pub(super) fn came(&mut self) {
         self.awaited_since = None;
+        self.has_come = true;
+    }
+
+    /// A seed that has answered before may just be between two heartbeats, so it always gets the full time.
+    fn is_overdue(&self, now: Time, grace: Duration) -> bool {
+        let grace = if self.has_come { FAULT_AFTER } else { grace };
+        self.awaited_since.is_some_and(|since| now >= since + grace)
     }
 }
 
@@ -62,7 +71,12 @@ impl Seeds {
         is_leaving: bool,
     ) {
         for seed in self.seeds.iter_mut().filter(|seed| seed.reaches(host, broadcast)) {
-            seed.answer = Answer { awaited_since: None, heard_at: Some(now), has_left: is_leaving };
+            seed.answer = Answer {
+                awaited_since: None,
+                has_come: true,
+                heard_at: Some(now),
+                has_left: is_leaving,
+            };
         }
     }
 
@@ -88,15 +102,22 @@ impl Seeds {
         is_ours: impl Fn(IpAddr) -> bool,
     ) -> Option<Event> {
         self.alarm.alone_since = is_alone.then(|| self.alarm.alone_since.unwrap_or(now));
-        let is_due = self.alarm.alone_since.is_some_and(|since| now >= since + FAULT_AFTER);
-        let present = if is_due { self.silence_fault(now, is_ours) } else { None };
+        let present = self.silence_fault(now, FAULT_AFTER, is_ours);
         super::change_of(&mut self.alarm.fault, present)
     }
 
-    fn silence_fault(&self, now: Time, is_ours: impl Fn(IpAddr) -> bool) -> Option<Fault> {
+    pub(super) fn silence_fault(
+        &self,
+        now: Time,
+        grace: Duration,
+        is_ours: impl Fn(IpAddr) -> bool,
+    ) -> Option<Fault> {
+        if self.alarm.alone_since.is_none_or(|since| now < since + grace) {
+            return None;
+        }
         let with_own_fault = self.seeds_of_failing_entries();
         let is_silent = |(index, seed): &(usize, &Seed)| {
-            seed.answer.awaited_since.is_some_and(|since| now >= since + FAULT_AFTER)
+            seed.answer.is_overdue(now, grace)
                 && !is_ours(seed.address.ip())
                 && with_own_fault.iter().all(|failing| failing.address != seed.address)
                 // DNS lists a pod for a while after it has left.
