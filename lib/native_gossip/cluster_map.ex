@@ -12,7 +12,7 @@ defmodule NativeGossip.ClusterMap do
   | `findings` | the findings of all nodes, and those that only a comparison shows: see `t:finding/0` |
   """
 
-  alias NativeGossip.ClusterMap.{Answer, Findings, Html, Nodes, Survey, Text}
+  alias NativeGossip.ClusterMap.{Answer, Findings, Html, Nodes, Outline, Survey, Text}
   alias NativeGossip.Diagnosis.{Rules, Table}
   alias NativeGossip.Options.Arguments
   alias NativeGossip.Output.{Json, Older}
@@ -76,7 +76,7 @@ defmodule NativeGossip.ClusterMap do
   end
 
   # Leaves out advice with one of the `omitted` codes. By default that is advice about a node's options, which says nothing
-  # about the cluster.
+  # about the cluster. On a lone node it may say why there is none, so it stays.
   @doc false
   @spec assemble(Survey.t(), DateTime.t(), omitted :: [atom]) :: t
   def assemble(survey, at, omitted \\ Table.codes(:options)) do
@@ -91,6 +91,7 @@ defmodule NativeGossip.ClusterMap do
     }
 
     findings = Findings.of(map, answers)
+    omitted = if Outline.lone?(map), do: [], else: omitted
     %{map | findings: Enum.reject(findings, &(&1.code in omitted and Rules.advice?(&1)))}
   end
 

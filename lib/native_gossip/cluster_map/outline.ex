@@ -46,6 +46,10 @@ defmodule NativeGossip.ClusterMap.Outline do
     )
   end
 
+  @doc "Whether the map has one node, apart from those that are gone."
+  @spec lone?(ClusterMap.t()) :: boolean
+  def lone?(map), do: Enum.count(map.nodes, &(&1.status != :gone)) == 1
+
   @doc "How a node is, and what to say next to its name."
   @spec condition(ClusterMap.t(), ClusterMap.node_map()) ::
           {:healthy | :faulty | :lost | :unknown, String.t()}
@@ -71,6 +75,7 @@ defmodule NativeGossip.ClusterMap.Outline do
       cond do
         warnings != [] -> section("finding", warnings)
         lost > 0 -> {"No warnings, but #{count(lost, "node")} went away without a goodbye.", []}
+        lone?(map) -> {"This node has no peers.", []}
         true -> {"Nothing wrong found.", []}
       end
 
