@@ -39,15 +39,19 @@ defmodule NativeGossip.Repair.Settled do
     end
   end
 
-  @doc "The old connections whose peers don't answer a ping now. Such a peer may only be slow, so it is asked, and a later check has its answer."
+  @doc """
+  The old connections whose peers haven't confirmed their names, and don't answer a ping now. Each of those that are pinged is
+  also asked, and its answer ends the pings.
+  """
   @spec frozen() :: sides
   def frozen do
-    old = GenServer.call(__MODULE__, :old, :infinity)
-    options = [max_concurrency: length(old) + 1, timeout: @ping_ms, on_timeout: :kill_task]
-    pings = Task.async_stream(old, &Global.ping(node(), &1), options)
-    silent = current(for {peer, {:exit, :timeout}} <- Enum.zip(old, pings), do: peer)
-    _requests = for {_peer, %{state: :done}} = question <- silent, do: request(question)
-    silent
+    old = current(GenServer.call(__MODULE__, :old, :infinity))
+    due = for {_peer, %{state: :done, locker: locker}} = question <- old, locker, do: question
+    options = [max_concurrency: length(due) + 1, timeout: @ping_ms, on_timeout: :kill_task]
+    pings = Task.async_stream(due, fn {peer, _side} -> Global.ping(node(), peer) end, options)
+    silent = for {question, {:exit, :timeout}} <- Enum.zip(due, pings), do: question
+    Enum.each(due, &request/1)
+    Map.new(silent)
   end
 
   defp request(question), do: :gen_server.send_request(__MODULE__, {:ask, question})

@@ -22,7 +22,7 @@ defmodule NativeGossip.Repair.SettledTest.Case do
     Global.connect(owner, third)
     Global.await_sync([owner, third])
     :yes = Global.register(owner, :singleton)
-    %{new: new, owner: owner, third: third, beams: [new, owner, third]}
+    %{new: new, owner: owner, third: third, beams: [new, owner, third], epmd: epmd}
   end
 
   # Each topology has its own port, so only the tests connect nodes.
@@ -55,7 +55,8 @@ defmodule NativeGossip.Repair.SettledTest.Case do
     Await.until("the connections are old", age, &(&1 > 5_500))
   end
 
-  def count_calls(beam, function) do
+  def count_calls(beam, {module, _name, _arity} = function) do
+    {:module, _} = Beam.call(beam, Code, :ensure_loaded, [module])
     1 = Beam.call(beam, :erlang, :trace_pattern, [function, true, [:call_count]])
     fn -> elem(Beam.call(beam, :erlang, :trace_info, [function, :call_count]), 1) end
   end
@@ -177,6 +178,35 @@ defmodule NativeGossip.Repair.SettledTest.Old do
     :ok = Beam.call(owner, :sys, :resume, [:global_name_server])
     refute names_missing?(new, 60_000)
     assert questions.() == 1
+  end
+end
+
+defmodule NativeGossip.Repair.SettledTest.Pings do
+  use NativeGossip.Repair.SettledTest.Case, async: true
+
+  # Whether some checks in a row send no ping.
+  defp quiet_checks(beam, nodes) do
+    pings = count_calls(beam, {NativeGossip.Otp.Global, :ping, 2})
+
+    fn ->
+      before = pings.()
+
+      for _check <- 1..3,
+          do: Beam.call(beam, NativeGossip, :await, [:lan, [nodes: nodes, timeout: 0]])
+
+      pings.() == before
+    end
+  end
+
+  test "pings end with a peer's reply, and never begin without `global`", %{new: new} = context do
+    apart = Global.start(context.epmd, "apart", ~w(-connect_all false))
+    beside = Global.start(context.epmd, "beside")
+    Global.connect(apart, beside)
+    join(context)
+    let_connections_age()
+
+    for beam <- [apart, beside], do: assert(quiet_checks(beam, 1).())
+    Await.until("they have ended, although a node is missing", quiet_checks(new, 3), & &1)
   end
 end
 
