@@ -294,6 +294,15 @@ defmodule NativeGossip.Otp do
     end)
   end
 
+  @doc "The addresses of a name in /etc/hosts. This asks no name server."
+  @spec in_hosts_file(String.t(), :inet | :inet6) :: [:inet.ip_address()]
+  def in_hosts_file(name, family) do
+    or_else([], fn ->
+      {:ok, {:hostent, _, _, _, _, addresses}} = :inet_hosts.gethostbyname(~c"#{name}", family)
+      addresses
+    end)
+  end
+
   ## Fallbacks
 
   @doc "The result of a function, or the fallback if it raises, exits or throws."

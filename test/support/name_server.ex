@@ -4,8 +4,8 @@ defmodule NativeGossip.Test.NameServer do
   alias NativeGossip.Dev.{Beam, Lan}
   alias NativeGossip.Dev.Network.Host
 
-  @typedoc "The records by name and type. A query for `:silent` ones gets no answer."
-  @type zone :: %{{String.t(), :a | :aaaa | :srv} => [term] | :silent}
+  @typedoc "The records by name and type. A query for `:silent` ones gets no answer, and one for `:servfail` ones that error."
+  @type zone :: %{{String.t(), :a | :aaaa | :srv} => [term] | :silent | :servfail}
 
   @doc "Returns the VM that runs the server, and the host with a resolver that asks it."
   @spec start(Host.t(), folder :: Path.t(), zone) :: {Beam.t(), Host.t()}
@@ -74,16 +74,23 @@ defmodule NativeGossip.Test.NameServer do
     key = {to_string(:inet_dns.dns_query(query, :domain)), :inet_dns.dns_query(query, :type)}
     true = :ets.insert(__MODULE__, {key})
 
-    with records when is_list(records) <- Map.get(:persistent_term.get(__MODULE__), key, []) do
-      whole = encode(message, records, tc: false)
-      {:ok, if(byte_size(whole) <= limit, do: whole, else: encode(message, [], tc: true))}
+    case Map.get(:persistent_term.get(__MODULE__), key, []) do
+      :silent ->
+        :silent
+
+      :servfail ->
+        {:ok, encode(message, [], rcode: 2)}
+
+      records ->
+        whole = encode(message, records, tc: false)
+        {:ok, if(byte_size(whole) <= limit, do: whole, else: encode(message, [], tc: true))}
     end
   end
 
   defp encode(message, records, flags) do
     [query] = :inet_dns.msg(message, :qdlist)
     fields = Keyword.take(:inet_dns.dns_query(query), [:domain, :type, :class])
-    answers = for data <- records, do: :inet_dns.make_rr([data: data, ttl: 0] ++ fields)
+    answers = for data <- records, do: :inet_dns.make_rr([data: data, ttl: 3_600] ++ fields)
     header = :inet_dns.make_header(:inet_dns.msg(message, :header), [qr: true, ra: true] ++ flags)
     :inet_dns.encode(:inet_dns.make_msg(header: header, qdlist: [query], anlist: answers))
   end

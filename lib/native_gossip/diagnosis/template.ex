@@ -41,6 +41,9 @@ defmodule NativeGossip.Diagnosis.Template do
   defp reason(:nxdomain), do: "the name is unknown, or no name server answers"
   defp reason(:other_family), do: "it only has addresses of the other IP family"
 
+  defp reason({:targets, names}),
+    do: "no target of its SRV records has an address (#{Words.list(names)})"
+
   defp reason(posix) when is_atom(posix) do
     case :inet.format_error(posix) do
       ~c"unknown POSIX error" ++ _ -> "#{posix}"

@@ -6,6 +6,10 @@ defmodule NativeGossip.Topology.Dns do
   alias NativeGossip.Options.Address
   alias NativeGossip.Topology.Deadline
 
+  # In ms. The system's resolver asks its second name server after 5 s. If it takes longer still, the name probably has no
+  # address, and the search for one has led to a dead server.
+  @system_ms 6_000
+
   # In ms, for the SRV records and for each target. That is well below the timeout of a name, so a target that gets no answer doesn't cost the others.
   @query_ms 2_000
 
@@ -20,20 +24,40 @@ defmodule NativeGossip.Topology.Dns do
     with {:error, :nxdomain} <- of_host(name, family), do: why_unknown(name, [], family)
   end
 
-  @doc "Like `host/2`, but also follows SRV records."
+  @doc "Like `host/2`, but also follows SRV records. The error is `{:targets, names}` if none of their targets has an address."
   @spec seed(String.t(), Address.family()) :: answer
   def seed(name, family) do
-    with {:error, :nxdomain} <- of_host(name, family),
-         targets = targets(name),
-         {:error, :nxdomain} <- of_targets(targets, family),
-         do: why_unknown(name, targets, family)
+    ways = [fn -> as_host(name, family) end, fn -> as_service(name, family) end]
+
+    case Deadline.first(ways, @system_ms, :infinity) do
+      {:ok, answer} -> answer
+      {:error, _neither} -> why_unknown(name, [], family)
+    end
+  end
+
+  # Each way returns `{:ok, answer}` if the name is of its kind.
+  defp as_host(name, family) do
+    case of_host(name, family) do
+      {:error, :nxdomain} -> :error
+      answer -> {:ok, answer}
+    end
+  end
+
+  defp as_service(name, family) do
+    targets = targets(name)
+
+    case of_targets(targets, family) do
+      {:ok, addresses} -> {:ok, {:ok, addresses}}
+      {:error, _none} when targets == [] -> :error
+      {:error, _none} -> {:ok, why_unknown(name, targets, family)}
+    end
   end
 
   defp why_unknown(name, targets, family) do
     other = Address.other_family(family)
 
     with {:error, _} <- of_host(name, other), {:error, _} <- of_targets(targets, other) do
-      {:error, :nxdomain}
+      {:error, if(targets == [], do: :nxdomain, else: {:targets, targets})}
     else
       {:ok, _addresses} -> {:error, :other_family}
     end
@@ -44,17 +68,18 @@ defmodule NativeGossip.Topology.Dns do
          do: usable(found, family)
   end
 
-  # A record's port belongs to another service. One target more than the limit is enough to report that it was reached.
+  # All candidates are asked for at once, so that those without an answer only take their time once.
   defp targets(name) do
-    search = fn ->
-      candidates(name) |> Stream.map(&srv_records/1) |> Enum.find([], &(&1 != []))
-    end
+    records = name |> candidates() |> concurrently(&srv_records/1) |> Enum.find([], &(&1 != []))
 
-    targets = for {_priority, _weight, _port, target} <- in_time(search), do: target
-    targets |> :lists.usort() |> Enum.take(Options.max_seeds() + 1)
+    # A record's port belongs to another service, and the target "." says that there is none.
+    targets = for {_priority, _weight, _port, target} <- records, do: "#{target}"
+
+    # One target more than the limit is enough to report that it was reached.
+    (:lists.usort(targets) -- ["", "."]) |> Enum.take(Options.max_seeds() + 1)
   end
 
-  # This is the order of `:inet_res`. Its own search would hide the error for one name behind that for the next.
+  # This is the order of `:inet_res`. Its own search reads a cache, which may only have a part of a name's records.
   defp candidates(name) do
     searched =
       for domain <- Otp.search_domains(), do: ~c"#{name}.#{String.trim("#{domain}", ".")}."
@@ -66,50 +91,56 @@ defmodule NativeGossip.Topology.Dns do
     end
   end
 
-  # OTP 28 and 29 take a truncated answer for an error, and seven long names are enough for that. They then wait for the other
-  # name servers instead of asking again over TCP.
+  # From OTP 28.4.2 until a patch mended it, a truncated answer counts as an error, and seven long names are enough for one.
+  # `:inet_res` then waits for the other name servers instead of asking again over TCP. There, each gets five times the timeout.
   defp srv_records(name) do
-    queries = [fn -> over_udp(name) end, fn -> over_tcp(name) end]
+    queries =
+      for options <- [[], [usevc: true, timeout: 100]], do: fn -> ask(name, :srv, options) end
 
-    case Deadline.first(queries, @head_start, @query_ms) do
-      {:ok, records} -> records
-      {:error, _reason} -> []
-    end
+    records(Deadline.first(queries, @head_start, @query_ms))
   end
 
-  defp over_udp(name) do
-    case :inet_res.getbyname(name, :srv) do
-      {:error, reason} when reason != :nxdomain -> :error
-      answer -> {:ok, records(answer)}
-    end
-  end
-
-  # Over TCP, each name server gets five times this timeout.
-  defp over_tcp(name) do
-    case :inet_res.lookup(name, :in, :srv, usevc: true, timeout: 100) do
-      [] -> :error
-      records -> {:ok, records}
-    end
-  end
-
-  # The system's resolver has four workers, which other seeds and Erlang's dials need too. So this asks the name server.
   defp of_targets(targets, family) do
+    # `:inet_res` raises if a search domain makes a name too long.
+    in_time = &records(Deadline.within(@query_ms, fn -> {:ok, of_target(&1, family)} end))
+    targets |> concurrently(in_time) |> Enum.concat() |> usable(family)
+  end
+
+  # The system's resolver has four workers, which other seeds and Erlang's dials need too. So this takes its steps instead.
+  defp of_target(target, family) do
     type = if family == :inet, do: :a, else: :aaaa
-    addresses = &in_time(fn -> records(:inet_res.getbyname(&1, type)) end)
 
-    targets
-    |> Task.async_stream(addresses, max_concurrency: length(targets) + 1, timeout: :infinity)
-    |> Enum.flat_map(fn {:ok, addresses} -> addresses end)
-    |> usable(family)
+    with [] <- Otp.in_hosts_file(target, family) do
+      target
+      |> candidates()
+      |> Stream.map(&records(ask(&1, type, [])))
+      |> Enum.find([], &(&1 != []))
+    end
   end
 
-  # `:inet_res` raises if a search domain makes a name too long.
-  defp in_time(query) do
-    with {:error, _timeout_or_exception} <- Deadline.within(@query_ms, query), do: []
+  # This has no cache. After a SERVFAIL, it moves on without a pause, as the system's resolver does.
+  defp ask(name, type, options) do
+    case :inet_res.resolve(name, :in, type, [servfail_retry_timeout: 0] ++ options) do
+      {:ok, message} ->
+        answers = Enum.map(:inet_dns.msg(message, :anlist), &:inet_dns.rr/1)
+        {:ok, for(answer <- answers, answer[:type] == type, do: answer[:data])}
+
+      {:error, :nxdomain} ->
+        {:ok, []}
+
+      {:error, reason} ->
+        {:error, reason}
+    end
   end
 
-  defp records({:ok, {:hostent, _name, _aliases, _type, _length, records}}), do: records
+  defp records({:ok, records}), do: records
   defp records({:error, _reason}), do: []
+
+  defp concurrently(items, function) do
+    items
+    |> Task.async_stream(function, max_concurrency: length(items) + 1, timeout: :infinity)
+    |> Stream.map(fn {:ok, result} -> result end)
+  end
 
   # An IPv6 socket can't reach IPv4-mapped addresses. `Address.parse/1` turns them into IPv4, so the filter drops them.
   # Name servers rotate their answers, which would look like a change if they weren't sorted.

@@ -3,7 +3,7 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
-  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Dev.Network.{Filter, Host}
   alias NativeGossip.Test.NameServer
 
   @moduletag :tmp_dir
@@ -68,6 +68,52 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
     lines = fn -> Enum.filter(Lan.lines(beam), &(&1 =~ "the seed")) end
     assert [first | _] = Await.until("all are logged", lines, &(length(&1) >= 3))
     assert first == "resolved the seed three.test to 10.77.0.3"
+  end
+
+  test "a name stands for all its targets each time, although they outnumber Erlang's cache",
+       context do
+    tasks = Map.new(1..70, &{{"task#{&1}.test", :a}, [{10, 77, 1, &1}]})
+    zone = Map.merge(service("app.test", for({{name, :a}, _} <- tasks, do: name)), tasks)
+    {_server, host} = NameServer.start(hd(context.hosts), context.tmp_dir, zone)
+    beam = Lan.beam(host, name: nil)
+    look_up = fn -> Beam.call(beam, NativeGossip.Topology.Dns, :seed, ["app.test", :inet]) end
+    all = {:ok, Enum.map(1..70, &{10, 77, 1, &1})}
+
+    # On a busy machine, a target may time out.
+    Await.until(
+      "all are found",
+      fn -> for _round <- 1..3, do: look_up.() end,
+      &(&1 == [all, all, all])
+    )
+  end
+
+  for failure <- [:servfail, :silent] do
+    test "a short name is found if the name server is #{failure} for outside names", context do
+      outside = Map.new([:a, :aaaa, :srv], &{{"_app._tcp", &1}, unquote(failure)})
+      zone = Map.merge(service("_app._tcp.test", ["two.test"]), outside)
+      {_server, beam} = start(context, zone, "_app._tcp")
+      await_addresses(beam, [[2]])
+    end
+  end
+
+  test "a target may be in the hosts file or in a search domain, and one that is nowhere is named",
+       context do
+    file = Path.join(context.tmp_dir, "hosts")
+    File.write!(file, "10.77.0.2 garage\n")
+    host = Host.with_hosts_file(hd(context.hosts), file)
+    zone = Map.merge(service("app.test", ["garage", "three"]), service("old.test", ["cellar"]))
+    {_server, beam} = start(%{context | hosts: [host]}, zone, ["app.test", "old.test"])
+
+    await_addresses(beam, [[2, 3], []])
+    named? = &(&1 =~ "old.test: no target of its SRV records has an address (cellar)")
+    Await.until("it says so", fn -> "#{Lan.status(beam)}" end, named?)
+  end
+
+  test "a final dot keeps a search domain's wildcard from taking a name", context do
+    wildcard = %{{"app.corp.test", :a} => [{10, 77, 0, 80}]}
+    zone = Map.merge(service("app.corp", ["two.test"]), wildcard)
+    {_server, beam} = start(context, zone, ["app.corp", "app.corp."])
+    await_addresses(beam, [[80], [2]])
   end
 
   test "targets in the other family are named as the cause", context do
