@@ -158,7 +158,10 @@ defmodule NativeGossip.Telemetry do
     :exit, _reason -> :ok
   end
 
-  @doc "Stops logging events, for example to log them with your own handler and `NativeGossip.Events`."
+  @doc """
+  Stops logging events, for example to log them with your own handler and `NativeGossip.Events`. `NativeGossip.Await` still
+  logs why it fails a start.
+  """
   @spec detach_log() :: :ok
   def detach_log do
     _ok_or_not_found = :telemetry.detach(@log)

@@ -10,14 +10,16 @@ defmodule NativeGossip.Test.Deployment do
   @typedoc "The command line that runs a shell script on a host, in the release's folder."
   @type shell :: [String.t()]
 
-  @doc "Makes a new project in the folder, with these options beside the secret. Returns the folder of its release."
-  @spec build(Path.t(), :topology | :child, options :: [String.t()]) :: Path.t()
-  def build(folder, way, options) do
+  @doc "Makes a new project in the folder, with these options beside the secret, and further children. Returns the folder of its release."
+  @spec build(Path.t(), :topology | :child, options :: [String.t()], children :: String.t()) ::
+          Path.t()
+  def build(folder, way, options, children \\ "") do
     run!(folder, "mix new --sup my_app")
     project = Path.join(folder, "my_app")
 
     dependency = String.replace(Manual.block(@readme, "mix.exs"), "../native_gossip", File.cwd!())
     insert(project, "mix.exs", "defp deps do\n    [\n", dependency)
+    add_child(project, children)
 
     set_up(
       project,
@@ -87,10 +89,10 @@ defmodule NativeGossip.Test.Deployment do
   end
 
   @doc "With `exec`, the port's process is the node itself."
-  @spec start(shell) :: port
-  def start(shell) do
+  @spec start(shell, Release.environment()) :: port
+  def start(shell, environment \\ []) do
     script = String.replace(Manual.block(@deploying, "on each host"), "bin/", "exec bin/")
-    Release.open(shell ++ [script], [])
+    Release.open(shell ++ [script], environment)
   end
 
   @doc "What the command for the map prints."

@@ -147,13 +147,30 @@ defmodule NativeGossip.Diagnosis.Rules do
     facts = [
       broadcasts_refused: Solitude.broadcasts_refused?(status),
       local_only?: Enum.any?(findings, &(&1.code == :local_only)),
-      loopback_only?: not setup.seeds? and Solitude.only_loopback?(status)
+      loopback_only?: not setup.seeds? and Solitude.only_loopback?(status),
+      own_seeds?: Solitude.own_seeds?(status)
     ]
 
     if Enum.all?(findings, &advice?/1),
       do: [Finding.new(:alone, facts, setup) | findings],
       else: findings
   end
+
+  @doc "The finding that most likely explains why nodes are missing. Where seeds fail too, they matter more than multicast."
+  @spec likeliest_cause([Finding.t()], Setup.t()) :: Finding.t() | nil
+  def likeliest_cause(findings, setup) do
+    findings
+    |> Enum.filter(&keeps_nodes_away?/1)
+    |> Finding.sort()
+    |> Enum.min_by(&(setup.seeds? and &1.code in [:send_by, :no_echo]), fn -> nil end)
+  end
+
+  defp keeps_nodes_away?(%{code: code}) when code in [:seeds, :seed_unresolved, :no_seeds],
+    do: true
+
+  defp keeps_nodes_away?(%{code: :local_only, level: level}), do: level == :warning
+  defp keeps_nodes_away?(%{nodes: []} = finding), do: not advice?(finding)
+  defp keeps_nodes_away?(%{nodes: nodes}), do: nodes -- Enum.map(Node.list(), &to_string/1) != []
 
   @doc "Whether a finding is about the setup, and doesn't keep nodes from meeting by itself."
   @spec advice?(%{:code => atom, :level => atom, optional(atom) => term}) :: boolean

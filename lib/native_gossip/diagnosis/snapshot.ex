@@ -8,20 +8,24 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   alias NativeGossip.Repair.{GlobalGuard, Limits}
   alias NativeGossip.Topology.{Directory, Entry, Event, Loop, NodeWatch, Setup}
 
-  @typedoc "`peers` is empty unless asked for."
+  @typedoc "`peers` is empty unless asked for. `early_faults` are those that the seeds have if they get no more time."
   @type t :: %{
           status: Status.t(),
           setup: Setup.t(),
           peers: [Peer.t()],
           failing: Rules.failing(),
+          early_faults: [map],
           unconnected: non_neg_integer
         }
 
   @typedoc "What the Rust loop says: its status, its peers, and the names of those that are connected as hidden nodes."
   @type reading :: %{wanted: wanted, status: map, peers: [map], hidden: [String.t()]}
 
-  @typedoc "With `:findings`, the status leaves out the repairs, for which `global` has to be asked. `:peers` is everything."
-  @type wanted :: :findings | :status | :peers
+  @typedoc """
+  With `:findings`, the status leaves out the repairs, for which `global` has to be asked. `:causes` adds the peers to that, and
+  `:peers` is everything.
+  """
+  @type wanted :: :findings | :causes | :status | :peers
 
   @spec take(Entry.t(), wanted) :: {:ok, t} | {:error, Exception.t()}
   def take(entry, wanted) do
@@ -72,7 +76,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     %{
       wanted: wanted,
       status: Native.status(native),
-      peers: if(wanted == :peers, do: Native.peers(native), else: []),
+      peers: if(wanted in [:causes, :peers], do: Native.peers(native), else: []),
       # Hidden nodes that send no heartbeats are consoles and tools, so they are left out.
       hidden: Enum.filter(hidden, &(Native.place(native, &1) != nil))
     }
@@ -108,6 +112,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
       setup: setup,
       peers: peers,
       failing: failing,
+      early_faults: fields.early_faults,
       unconnected: fields.unconnected
     }
   end
@@ -137,7 +142,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     end
   end
 
-  defp add_repairs(status, :findings), do: status
+  defp add_repairs(status, wanted) when wanted in [:findings, :causes], do: status
 
   defp add_repairs(status, _wanted) do
     {off, limits} = Limits.current()

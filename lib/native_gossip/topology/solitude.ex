@@ -30,6 +30,13 @@ defmodule NativeGossip.Topology.Solitude do
   def broadcasts_refused?(status),
     do: status.counters[:cluster] > 0 and status.last_refused[:cluster] == nil
 
+  @doc "Whether all seeds lead to this host alone. Only a `NativeGossip.Status` says that."
+  @spec own_seeds?(status :: map) :: boolean
+  def own_seeds?(%{seeds: [_ | _] = seeds}),
+    do: Enum.all?(seeds, &(&1.own != [] and &1.own == &1.addresses))
+
+  def own_seeds?(_no_seeds), do: false
+
   @spec only_loopback?(status :: map) :: boolean
   def only_loopback?(%{memberships: [%{address: address}]}) when address != nil,
     do: Address.loopback?(address)

@@ -1,0 +1,99 @@
+defmodule NativeGossip.Diagnosis.Shortfall do
+  @moduledoc false
+  # Why a start fails for lack of nodes. No node will be left to ask for its status, so this takes the status's findings, and
+  # adds those that a running node would still wait with.
+
+  alias NativeGossip.{Finding, Peer}
+  alias NativeGossip.Diagnosis.{EventRules, Prober, Rules, Snapshot}
+  alias NativeGossip.Output.{Log, Seeds, Words}
+  alias NativeGossip.Topology.{Deadline, Directory, Entry, Setup}
+
+  # In ms: for all of it, and for each step of a probe.
+  @limit_ms 800
+  @step_ms 300
+
+  # In ms. After a shorter wait, even a healthy seed may not have answered yet.
+  @shortest_wait_ms 200
+
+  @no_cause "no cause is known. Check that the missing nodes run, then their logs and the firewalls"
+
+  @doc "Logs what this node has heard, and the likeliest cause. This takes #{@limit_ms} ms at most."
+  @spec log(topology :: atom, waited_ms :: non_neg_integer) :: :ok
+  def log(topology, waited_ms) do
+    deadline = now() + @limit_ms
+    warn = &Log.write(:warning, &1, %{topology: topology}, &2)
+    Process.sleep(max(@shortest_wait_ms - waited_ms, 0))
+
+    case examine(Enum.find(Directory.all(), &(&1.topology == topology)), deadline) do
+      {:ok, snapshot, findings} ->
+        warn.(summary(snapshot), nil)
+        cause = Rules.likeliest_cause(findings, snapshot.setup)
+        if cause, do: warn.("#{cause}", cause.code), else: warn.(@no_cause, nil)
+
+      :not_running ->
+        warn.("#{not_running()}", :no_topology)
+
+      {:error, _busy} ->
+        warn.("no cause is known: the topology didn't answer. Check the load of this host", nil)
+    end
+  end
+
+  defp examine(nil, _deadline), do: :not_running
+
+  defp examine(entry, deadline) do
+    with {:ok, snapshot} <- until(deadline, fn -> Snapshot.take(entry, :causes) end) do
+      known = Enum.reject(snapshot.status.findings, &(&1.code == :seed_unresolved))
+      probed = with {:error, _slow} <- until(deadline, fn -> probe(entry, snapshot) end), do: []
+      {:ok, snapshot, known ++ of_seeds(snapshot) ++ probed}
+    end
+  end
+
+  # The seeds get no more time, whether to resolve or to answer.
+  defp of_seeds(%{status: status} = snapshot) do
+    failed = for %{code: :seed_unresolved, facts: facts} <- status.findings, do: facts
+
+    pending =
+      for %{host: name, addresses: []} <- status.seeds,
+          do: %{name: name, reason: "no name server has answered yet"}
+
+    events =
+      Enum.map(failed ++ pending, &{:seed_unresolved, Map.delete(&1, :expected)}) ++
+        Enum.map(snapshot.early_faults, &{:fault_raised, &1})
+
+    Enum.map(events, &EventRules.of_event(&1, snapshot.setup))
+  end
+
+  # Behind a firewall that drops TCP, a dial and its probe take 14 s together. So one peer gets a quick probe now.
+  defp probe(entry, snapshot) do
+    peer = Enum.find(snapshot.peers, &unexplained?/1)
+
+    if peer && entry.options.probe && Entry.uses_erlang?(entry) do
+      problem = snapshot.failing[peer.name][:problem]
+      result = Prober.probe(peer, problem, step_timeout: @step_ms)
+      findings = Rules.of_probe(result, snapshot.failing, snapshot.setup)
+      Enum.filter(findings, &(&1.level == :warning))
+    else
+      []
+    end
+  end
+
+  defp unexplained?(%Peer{cause: nil, lost_ms: nil, state: state}),
+    do: state not in [:connected, :leaving, :left, :down]
+
+  defp unexplained?(_peer), do: false
+
+  defp summary(%{peers: peers, status: status}) do
+    heard = Words.list(peers, &"#{Words.node_name(&1.name)} (#{Peer.to_map(&1).state})")
+    "nodes heard: #{heard}. Seeds: #{Enum.join(Seeds.lines(status), ", ")}"
+  end
+
+  defp not_running do
+    running = Words.list(Directory.all(), &Words.topology(&1.topology))
+    facts = [node: node(), reason: "it runs #{running}", awaited?: true]
+    Finding.new(:no_topology, facts, Setup.of_node())
+  end
+
+  defp until(deadline, function), do: Deadline.within(max(deadline - now(), 0), function)
+
+  defp now, do: System.monotonic_time(:millisecond)
+end

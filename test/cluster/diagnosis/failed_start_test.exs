@@ -1,0 +1,125 @@
+defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
+  @moduledoc "Before `Await` fails a start, it logs what a running node would only say later, or as an info."
+  use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
+
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
+  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.NameServer
+
+  @moduletag :tmp_dir
+
+  @seeds ["10.77.0.1", "10.77.0.2"]
+
+  setup %{network: network} do
+    [here, there] = hosts = Enum.map(1..2, &Lan.host(network, &1))
+    Enum.each(hosts, &Filter.only_unicast/1)
+    %{here: here, there: there}
+  end
+
+  defp start(host, options), do: Lan.child(Lan.room(host), options)
+
+  defp await_child(beam, options) do
+    options = Keyword.merge([nodes: 1, timeout: 0, on_timeout: :fail], options)
+    Beam.call(beam, NativeGossip.Await, :start_link, [options])
+  end
+
+  # On a busy machine, the time for an explanation may run out. So this fails the start until the last warnings match.
+  defp await_cause(beam, pattern, options \\ []) do
+    fail = fn ->
+      assert {:error, {:cluster_incomplete, _seen}} = await_child(beam, options)
+      beam |> Lan.lines(:warning) |> Enum.join("\n") |> String.split("start fails") |> List.last()
+    end
+
+    Await.until("the cause is logged", fail, &(&1 =~ pattern))
+  end
+
+  test "silent seeds are named before their warning is due, and before a fault of multicast",
+       %{here: here, there: there} do
+    for host <- [here, there], do: Filter.drop_udp(host, :input, 45_892)
+    beam = start(here, seeds: @seeds, heartbeat_interval: 200)
+    await_cause(beam, ~r/\[seeds_silent\] .* 10.77.0.2:45892. Check the address.*firewall/)
+
+    Await.until("it misses its echo", fn -> Lan.warnings(beam) end, &(:no_echo in &1))
+    await_cause(beam, "[seeds_silent]")
+  end
+
+  test "a seed without a node is named with its error", %{here: here} do
+    await_cause(start(here, seeds: @seeds), ~r/\[seeds\] .*10.77.0.2:45892: Connection refused/)
+  end
+
+  test "without multicast, seeds are advised, whatever else is wrong with the options", context do
+    await_cause(start(context.here, secret: "short"), ~r/\[alone\] .*set the option seeds/)
+  end
+
+  test "a name says whether it is unknown, unanswered, or only this host's", context do
+    zone = %{{"mute.test", :a} => :silent, {"own.test", :a} => [{10, 77, 0, 1}]}
+    {_server, host} = NameServer.start(context.here, context.tmp_dir, zone)
+
+    for {name, cause} <- [
+          {"gone.test.", ~r/\[seed_unresolved\] .*gone.test.*unknown.*check its spelling/},
+          {"mute.test.", ~r/\[seed_unresolved\] .*mute.test.*no name server/},
+          {"own.test.", ~r/\[alone\] .*only leads to this node.*podManagementPolicy/}
+        ] do
+      beam = start(host, seeds: name)
+      await_cause(beam, cause)
+      Beam.stop(beam)
+    end
+  end
+
+  test "a peer that is heard behind a firewall is probed, unless probes are off", context do
+    %{here: here, there: there} = context
+    Filter.block_tcp(here, there)
+    [probing, quiet] = [start(here, seeds: @seeds), start(there, seeds: @seeds, probe: false)]
+
+    await_cause(probing, ~r/\[port_filtered\] no connection to :app@room2.*within 0.3 s/)
+    refute await_cause(quiet, ~r/nodes heard: :app@room1 \(\w+\)/) =~ "port_filtered"
+  end
+
+  test "a wrong secret comes before the seeds", %{here: here, there: there} do
+    start(there, seeds: @seeds, secret: "another secret of this test")
+    await_cause(start(here, seeds: @seeds), "[undecryptable]")
+  end
+
+  test "if nothing is known, the log has the peers and the seeds", context do
+    spare = Lan.host(context.network, 3)
+    Filter.drop_udp(spare, :input, 45_892)
+    options = [seeds: @seeds ++ [spare.address], secret: "short"]
+    [beam, _other] = beams = Enum.map([context.here, context.there], &start(&1, options))
+    Mesh.await(beams)
+
+    await_cause(beam, ~r/:app@room2 \(connected\).*10.77.0.3: not heard\nno cause is known/,
+      nodes: 2
+    )
+  end
+
+  test "a topology that doesn't run is the cause", %{here: here} do
+    await_cause(Lan.room(here), ~r/\[no_topology\] .*before Await/)
+  end
+
+  test "a start that continues logs no cause", %{here: here} do
+    beam = start(here, [])
+    assert await_child(beam, on_timeout: :continue) == :ignore
+    assert await_child(beam, nodes: 0) == :ignore
+    assert ["waited " <> _] = Lan.lines(beam, :warning)
+  end
+
+  test "a topology that hangs doesn't keep the start from failing", %{here: here} do
+    beam = start(here, [])
+    [entry] = Beam.call(beam, NativeGossip.Topology.Directory, :all, [])
+    loop = Beam.call(beam, NativeGossip.Topology.Entry, :process, [entry, :loop])
+    :ok = Beam.call(beam, :sys, :suspend, [loop, :infinity])
+    await_cause(beam, "the topology didn't answer")
+    :ok = Beam.call(beam, :sys, :resume, [loop])
+  end
+
+  test "the map of a lone node has the findings of its status", %{here: here} do
+    for options <- [[secret: nil], [seeds: here.address]] do
+      beam = start(here, options)
+      map = Beam.call(beam, NativeGossip, :map, [:lan])
+      assert [_ | _] = findings = Enum.map(Lan.status(beam).findings, &to_string/1)
+      assert Enum.map(map.findings, & &1.sentence) == findings
+      refute "#{map}" =~ "Nothing wrong"
+      Beam.stop(beam)
+    end
+  end
+end
