@@ -6,10 +6,6 @@ defmodule NativeGossip.Topology.Dns do
   alias NativeGossip.Options.Address
   alias NativeGossip.Topology.Deadline
 
-  # In ms. The system's resolver asks its second name server after 5 s. If it takes longer still, the name probably has no
-  # address, and the search for one has led to a dead server.
-  @system_ms 6_000
-
   # In ms, for the SRV records and for each target. That is well below the timeout of a name, so a target that gets no answer doesn't cost the others.
   @query_ms 2_000
 
@@ -27,30 +23,10 @@ defmodule NativeGossip.Topology.Dns do
   @doc "Like `host/2`, but also follows SRV records. The error is `{:targets, names}` if none of their targets has an address."
   @spec seed(String.t(), Address.family()) :: answer
   def seed(name, family) do
-    ways = [fn -> as_host(name, family) end, fn -> as_service(name, family) end]
-
-    case Deadline.first(ways, @system_ms, :infinity) do
-      {:ok, answer} -> answer
-      {:error, _neither} -> why_unknown(name, [], family)
-    end
-  end
-
-  # Each way returns `{:ok, answer}` if the name is of its kind.
-  defp as_host(name, family) do
-    case of_host(name, family) do
-      {:error, :nxdomain} -> :error
-      answer -> {:ok, answer}
-    end
-  end
-
-  defp as_service(name, family) do
-    targets = targets(name)
-
-    case of_targets(targets, family) do
-      {:ok, addresses} -> {:ok, {:ok, addresses}}
-      {:error, _none} when targets == [] -> :error
-      {:error, _none} -> {:ok, why_unknown(name, targets, family)}
-    end
+    with {:error, :nxdomain} <- of_host(name, family),
+         targets = targets(name),
+         {:error, :nxdomain} <- of_targets(targets, family),
+         do: why_unknown(name, targets, family)
   end
 
   defp why_unknown(name, targets, family) do
@@ -68,15 +44,27 @@ defmodule NativeGossip.Topology.Dns do
          do: usable(found, family)
   end
 
-  # All candidates are asked for at once, so that those without an answer only take their time once.
   defp targets(name) do
-    records = name |> candidates() |> concurrently(&srv_records/1) |> Enum.find([], &(&1 != []))
-
     # A record's port belongs to another service, and the target "." says that there is none.
-    targets = for {_priority, _weight, _port, target} <- records, do: "#{target}"
+    targets = for {_priority, _weight, _port, target} <- search_srv(name), do: "#{target}"
 
     # One target more than the limit is enough to report that it was reached.
     (:lists.usort(targets) -- ["", "."]) |> Enum.take(Options.max_seeds() + 1)
+  end
+
+  # All candidates are asked for at once, so that those without an answer only take their time once. A search domain that
+  # doesn't answer ends the search, as it does for the system: a later one may have another cluster of that name.
+  defp search_srv(name) do
+    as_given = ~c"#{name}."
+
+    name
+    |> candidates()
+    |> concurrently(&{&1, srv_records(&1)})
+    |> Enum.find_value([], fn
+      {_candidate, {:ok, [_ | _] = records}} -> records
+      {candidate, {:error, :timeout}} when candidate != as_given -> []
+      _unknown_or_failed -> nil
+    end)
   end
 
   # This is the order of `:inet_res`. Its own search reads a cache, which may only have a part of a name's records.
@@ -91,13 +79,13 @@ defmodule NativeGossip.Topology.Dns do
     end
   end
 
-  # From OTP 28.4.2 until a patch mended it, a truncated answer counts as an error, and seven long names are enough for one.
-  # `:inet_res` then waits for the other name servers instead of asking again over TCP. There, each gets five times the timeout.
+  # OTP 28.4.2 began to take a truncated answer for an error, and seven long names are enough for one. Later patches fix that
+  # (erlang/otp#11247), but those in between never ask again over TCP. A query over TCP waits five times its `timeout`.
   defp srv_records(name) do
     queries =
       for options <- [[], [usevc: true, timeout: 100]], do: fn -> ask(name, :srv, options) end
 
-    records(Deadline.first(queries, @head_start, @query_ms))
+    Deadline.first(queries, @head_start, @query_ms)
   end
 
   defp of_targets(targets, family) do

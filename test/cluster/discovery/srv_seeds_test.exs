@@ -87,13 +87,19 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
     )
   end
 
-  for failure <- [:servfail, :silent] do
+  for {failure, types} <- [servfail: [:a, :aaaa, :srv], silent: [:srv]] do
     test "a short name is found if the name server is #{failure} for outside names", context do
-      outside = Map.new([:a, :aaaa, :srv], &{{"_app._tcp", &1}, unquote(failure)})
+      outside = Map.new(unquote(types), &{{"_app._tcp", &1}, unquote(failure)})
       zone = Map.merge(service("_app._tcp.test", ["two.test"]), outside)
       {_server, beam} = start(context, zone, "_app._tcp")
       await_addresses(beam, [[2]])
     end
+  end
+
+  test "a search domain that doesn't answer isn't passed over for another cluster's", context do
+    zone = Map.put(service("app", ["two.test"]), {"app.test", :srv}, :silent)
+    {_server, beam} = start(context, zone, "app")
+    Await.until("it gives up", fn -> "#{Lan.status(beam)}" end, &(&1 =~ "[seed_unresolved]"))
   end
 
   test "a target may be in the hosts file or in a search domain, and one that is nowhere is named",
