@@ -76,7 +76,7 @@ defmodule NativeGossip.ClusterMap do
   end
 
   # Leaves out advice with one of the `omitted` codes. By default that is advice about a node's options, which says nothing
-  # about the cluster. On a lone node it may say why there is none, so it stays.
+  # about the cluster. But it may say why a node is alone, so the map of a lone node keeps it.
   @doc false
   @spec assemble(Survey.t(), DateTime.t(), omitted :: [atom]) :: t
   def assemble(survey, at, omitted \\ Table.codes(:options)) do

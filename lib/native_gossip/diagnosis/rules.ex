@@ -33,6 +33,8 @@ defmodule NativeGossip.Diagnosis.Rules do
   # The most findings about hidden nodes. The core has the same limit for each of its problems.
   @max_hidden 32
 
+  @of_seeds [:seeds, :seed_unresolved, :no_seeds]
+
   @doc "The open findings of a topology. `warnings` are the events that still apply."
   @spec of_topology(Status.t(), facts, [Event.t()]) :: [Finding.t()]
   def of_topology(status, %{setup: setup} = facts, warnings) do
@@ -156,16 +158,19 @@ defmodule NativeGossip.Diagnosis.Rules do
       else: findings
   end
 
-  @doc "The finding that most likely explains why nodes are missing. Where seeds fail too, they matter more than multicast."
-  @spec likeliest_cause([Finding.t()], Setup.t()) :: Finding.t() | nil
-  def likeliest_cause(findings, setup) do
-    findings
-    |> Enum.filter(&keeps_nodes_away?/1)
-    |> Finding.sort()
-    |> Enum.min_by(&(setup.seeds? and &1.code in [:send_by, :no_echo]), fn -> nil end)
+  @doc """
+  The findings that most likely explain why nodes are missing. One that is about a node says enough. Any other may be a
+  stranger's fault, so it comes with the first finding about the seeds.
+  """
+  @spec likeliest_causes([Finding.t()]) :: [Finding.t()]
+  def likeliest_causes(findings) do
+    case findings |> Enum.filter(&keeps_nodes_away?/1) |> Finding.sort() do
+      [%{nodes: [_ | _]} = first | _] -> [first]
+      causes -> Enum.uniq_by(causes, &(&1.code in [:seeds_silent, :alone | @of_seeds]))
+    end
   end
 
-  defp keeps_nodes_away?(%{code: code}) when code in [:seeds, :seed_unresolved, :no_seeds],
+  defp keeps_nodes_away?(%{code: code}) when code in @of_seeds,
     do: true
 
   defp keeps_nodes_away?(%{code: :local_only, level: level}), do: level == :warning

@@ -6,37 +6,41 @@ defmodule NativeGossip.Diagnosis.Shortfall do
   alias NativeGossip.{Finding, Peer}
   alias NativeGossip.Diagnosis.{EventRules, Prober, Rules, Snapshot}
   alias NativeGossip.Output.{Log, Seeds, Words}
-  alias NativeGossip.Topology.{Deadline, Directory, Entry, Setup}
+  alias NativeGossip.Topology.{Deadline, Directory, Entry, Setup, Solitude}
 
   # In ms: for all of it, and for each step of a probe.
   @limit_ms 800
-  @step_ms 300
+  @step_ms 250
 
   # In ms. After a shorter wait, even a healthy seed may not have answered yet.
   @shortest_wait_ms 200
 
   @no_cause "no cause is known. Check that the missing nodes run, then their logs and the firewalls"
 
-  @doc "Logs what this node has heard, and the likeliest cause. This takes #{@limit_ms} ms at most."
-  @spec log(topology :: atom, waited_ms :: non_neg_integer) :: :ok
-  def log(topology, waited_ms) do
+  @doc "Logs what this node has heard, and the likeliest cause. Finding that takes #{@limit_ms} ms at most."
+  @spec log(topology :: atom, waited_ms :: non_neg_integer, complete? :: (... -> boolean)) :: :ok
+  def log(topology, waited_ms, complete?) do
     deadline = now() + @limit_ms
-    warn = &Log.write(:warning, &1, %{topology: topology}, &2)
     Process.sleep(max(@shortest_wait_ms - waited_ms, 0))
+    outcome = examine(Enum.find(Directory.all(), &(&1.topology == topology)), deadline)
 
-    case examine(Enum.find(Directory.all(), &(&1.topology == topology)), deadline) do
-      {:ok, snapshot, findings} ->
-        warn.(summary(snapshot), nil)
-        cause = Rules.likeliest_cause(findings, snapshot.setup)
-        if cause, do: warn.("#{cause}", cause.code), else: warn.(@no_cause, nil)
+    lines =
+      if complete?.(),
+        do: ["the nodes have arrived since. Raise the timeout"],
+        else: lines(outcome)
 
-      :not_running ->
-        warn.("#{not_running()}", :no_topology)
-
-      {:error, _busy} ->
-        warn.("no cause is known: the topology didn't answer. Check the load of this host", nil)
-    end
+    Enum.each(lines, fn line ->
+      code = if is_struct(line, Finding), do: line.code
+      Log.write(:warning, "#{line}", %{topology: topology}, code)
+    end)
   end
+
+  defp lines({:ok, snapshot, []}), do: [summary(snapshot), @no_cause]
+  defp lines({:ok, snapshot, causes}), do: [summary(snapshot) | causes]
+  defp lines(:not_running), do: [not_running()]
+
+  defp lines({:error, _busy}),
+    do: ["no cause is known: the topology didn't answer. Check the load of this host"]
 
   defp examine(nil, _deadline), do: :not_running
 
@@ -44,7 +48,7 @@ defmodule NativeGossip.Diagnosis.Shortfall do
     with {:ok, snapshot} <- until(deadline, fn -> Snapshot.take(entry, :causes) end) do
       known = Enum.reject(snapshot.status.findings, &(&1.code == :seed_unresolved))
       probed = with {:error, _slow} <- until(deadline, fn -> probe(entry, snapshot) end), do: []
-      {:ok, snapshot, known ++ of_seeds(snapshot) ++ probed}
+      {:ok, snapshot, Rules.likeliest_causes(known ++ of_seeds(snapshot) ++ probed)}
     end
   end
 
@@ -60,7 +64,10 @@ defmodule NativeGossip.Diagnosis.Shortfall do
       Enum.map(failed ++ pending, &{:seed_unresolved, Map.delete(&1, :expected)}) ++
         Enum.map(snapshot.early_faults, &{:fault_raised, &1})
 
-    Enum.map(events, &EventRules.of_event(&1, snapshot.setup))
+    # The status leaves out `:alone` beside any fault, but no other finding says that the seeds only lead here.
+    own? = snapshot.peers == [] and Solitude.own_seeds?(status)
+    alone = if own?, do: Rules.add_alone([], status, snapshot.setup), else: []
+    Enum.map(events, &EventRules.of_event(&1, snapshot.setup)) ++ alone
   end
 
   # Behind a firewall that drops TCP, a dial and its probe take 14 s together. So one peer gets a quick probe now.
@@ -83,9 +90,13 @@ defmodule NativeGossip.Diagnosis.Shortfall do
   defp unexplained?(_peer), do: false
 
   defp summary(%{peers: peers, status: status}) do
-    heard = Words.list(peers, &"#{Words.node_name(&1.name)} (#{Peer.to_map(&1).state})")
+    heard = Words.list(peers, &"#{Words.node_name(&1.name)} (#{connection(&1.state)})")
     "nodes heard: #{heard}. Seeds: #{Enum.join(Seeds.lines(status), ", ")}"
   end
+
+  defp connection(:connected), do: "connected"
+  defp connection(state) when state in [:leaving, :left], do: "stopped"
+  defp connection(_state), do: "not connected"
 
   defp not_running do
     running = Words.list(Directory.all(), &Words.topology(&1.topology))

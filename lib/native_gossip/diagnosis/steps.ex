@@ -163,8 +163,12 @@ defmodule NativeGossip.Diagnosis.Steps do
     if resolves_in_other_family?(facts), do: {:family, facts}, else: {:name_unresolved, facts}
   end
 
-  defp resolves_in_other_family?(%{host: host, family: family}) do
+  defp resolves_in_other_family?(%{host: host, family: family} = facts) do
     lookup = fn -> :inet.getaddr(~c"#{host}", Address.other_family(family)) end
-    match?({:ok, _address}, Deadline.within(@second_lookup_timeout, lookup))
+
+    match?(
+      {:ok, _address},
+      Deadline.within(min(facts.timeout_ms, @second_lookup_timeout), lookup)
+    )
   end
 end

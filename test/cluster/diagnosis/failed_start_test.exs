@@ -33,7 +33,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
     Await.until("the cause is logged", fail, &(&1 =~ pattern))
   end
 
-  test "silent seeds are named before their warning is due, and before a fault of multicast",
+  test "silent seeds are named before their warning is due, also beside a fault of multicast",
        %{here: here, there: there} do
     for host <- [here, there], do: Filter.drop_udp(host, :input, 45_892)
     beam = start(here, seeds: @seeds, heartbeat_interval: 200)
@@ -72,12 +72,46 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
     [probing, quiet] = [start(here, seeds: @seeds), start(there, seeds: @seeds, probe: false)]
 
     await_cause(probing, ~r/\[port_filtered\] no connection to :app@room2.*within 0.3 s/)
-    refute await_cause(quiet, ~r/nodes heard: :app@room1 \(\w+\)/) =~ "port_filtered"
+    refute await_cause(quiet, ~r/nodes heard: :app@room1 \(not connected\)/) =~ "port_filtered"
   end
 
   test "a wrong secret comes before the seeds", %{here: here, there: there} do
     start(there, seeds: @seeds, secret: "another secret of this test")
     await_cause(start(here, seeds: @seeds), "[undecryptable]")
+  end
+
+  test "a stranger's packets don't hide a silent seed", %{here: here, there: there} = context do
+    Filter.drop_udp(there, :input, 45_892)
+
+    start(Lan.host(context.network, 3), seeds: here.address, secret: "another secret of this test")
+
+    await_cause(start(here, seeds: @seeds), ~r/\[undecryptable\].*\n\[seeds_silent\]/)
+  end
+
+  test "a fault of multicast doesn't hide that the seed is this host", %{here: here} do
+    Filter.drop_udp(here, :input, 45_892)
+    beam = start(here, seeds: here.address, heartbeat_interval: 200)
+    Await.until("it misses its echo", fn -> Lan.warnings(beam) end, &(:no_echo in &1))
+    await_cause(beam, "only leads to this node")
+  end
+
+  test "a peer's name that no name server answers for is named", context do
+    zone =
+      for name <- ~w(room2 room2.test),
+          type <- [:a, :aaaa],
+          into: %{},
+          do: {{name, type}, :silent}
+
+    {_server, here} = NameServer.start(context.here, context.tmp_dir, zone)
+    [beam, _other] = Enum.map([here, context.there], &start(&1, seeds: @seeds, resolve: false))
+    await_cause(beam, "[name_unresolved]", timeout: 200)
+  end
+
+  test "nodes that arrive meanwhile get no blame", %{here: here} do
+    beam = start(here, seeds: @seeds)
+    code = "NativeGossip.Diagnosis.Shortfall.log(:lan, 0, fn -> true end)"
+    {:ok, []} = Beam.call(beam, Code, :eval_string, [code])
+    assert List.last(Lan.lines(beam, :warning)) =~ "Raise the timeout"
   end
 
   test "if nothing is known, the log has the peers and the seeds", context do
