@@ -8,6 +8,9 @@ defmodule NativeGossip.Repair.RetryCap do
   #
   # A closed port can't lift its cap. So each cap is a process that holds a duplicate of the socket. It lifts the cap and
   # lets go of the socket as soon as the connection ends.
+  #
+  # A socket is left alone if the user has set `keepalive`, `TCP_USER_TIMEOUT` or `TCP_RTO_MAX_MS`, has lowered
+  # `net.ipv4.tcp_retries2` or `net.ipv4.tcp_rto_max_ms`, or if its round trips can take half a second.
 
   alias NativeGossip.Otp
   alias NativeGossip.Repair.TcpInfo
