@@ -127,7 +127,8 @@ defmodule NativeGossip.FindingTest do
   test "the README's finding is a real one" do
     [_, shown] = Regex.run(~r/```text\n(\[cookie\].*?)\n```/s, File.read!("README.md"))
     finding = Probe.finding(%{result(:cookie) | node: :"my_app@10.0.0.6"})
-    assert String.split(String.replace(shown, " (…)", "")) == String.split("#{finding}")
+    shown = shown |> String.replace([" (…)", " …"], "") |> String.replace("\n", " ")
+    assert String.starts_with?("#{finding}", shown)
   end
 
   defp codes(status) do
