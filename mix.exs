@@ -110,8 +110,8 @@ defmodule NativeGossip.MixProject do
   defp pages do
     [
       Guides:
-        ~w(README.md docs/deploying.md docs/containers.md docs/phoenix.md docs/encryption.md docs/application.md) ++
-          ~w(docs/monitoring.md docs/troubleshooting.md docs/changing.md docs/upgrading.md),
+        ~w(README.md docs/deploying.md docs/firewalls.md docs/containers.md docs/phoenix.md docs/encryption.md) ++
+          ~w(docs/application.md docs/monitoring.md docs/troubleshooting.md docs/changing.md docs/upgrading.md),
       Reference:
         ~w(docs/configuration.md docs/installation.md SECURITY.md docs/effects.md docs/performance.md CHANGELOG.md),
       Internals: ~w(ARCHITECTURE.md docs/protocol.md native/core/HEARTBEATS.md CONTRIBUTING.md),

@@ -7,10 +7,10 @@ defmodule NativeGossip.Test.Deployment do
   @readme "README.md"
   @deploying "docs/deploying.md"
 
-  @typedoc "The command line that runs a shell script on a host, in the release's folder."
-  @type shell :: [String.t()]
+  @typedoc "A host's folder in place of /opt/my_app, and the command line that runs a shell script on that host."
+  @type server :: %{root: Path.t(), shell: [String.t()]}
 
-  @doc "Makes a new project in the folder, with these options beside the secret, and further children. Returns the folder of its release."
+  @doc "Makes a new project in the folder, with these options beside the secret, and further children. Returns the folder with its archive and its env file."
   @spec build(Path.t(), :topology | :child, options :: [String.t()], children :: String.t()) ::
           Path.t()
   def build(folder, way, options, children \\ "") do
@@ -29,12 +29,15 @@ defmodule NativeGossip.Test.Deployment do
 
     run!(project, Manual.block(@deploying, "once, for a new cluster"))
     run!(project, "mix release.init")
-    flags = Manual.block(@deploying, "rel/vm.args.eex")
-    File.write!("#{project}/rel/vm.args.eex", flags, [:append])
 
-    release = Release.make(folder, "my_app", project)
-    File.cp!("#{project}/my_app.env", "#{release}/my_app.env")
-    release
+    for file <- ["rel/vm.args.eex", "rel/remote.vm.args.eex"],
+        do: File.write!("#{project}/#{file}", Manual.block(@deploying, file), [:append])
+
+    # All tests share one build, so `Release` runs the block's first command.
+    _release = Release.make("#{project}/_build/prod/rel", "my_app", project)
+    commands = Manual.block(@deploying, "for each deploy, in your project")
+    run!(project, String.replace(commands, ~r/.*mix release.*/, ""))
+    project
   end
 
   defp set_up(project, :topology, add_options) do
@@ -73,32 +76,86 @@ defmodule NativeGossip.Test.Deployment do
     option |> String.replace(~s(, "10.0.0.7"), "") |> String.replace("10.0.0.", "10.77.0.")
   end
 
-  @doc "Copies the release to a host, which only knows its own name, `roomNUMBER`."
-  @spec install(Path.t(), Host.t()) :: shell
-  def install(release, host) do
+  @doc "Deploys the project for the first time, to a host that only knows its own name, `roomNUMBER`."
+  @spec install(Path.t(), Host.t()) :: server
+  def install(project, host) do
     name = "room#{host.number}"
 
-    [copy, hosts] =
-      for suffix <- ["", ".hosts"], do: Path.join(Path.dirname(release), name <> suffix)
+    [root, hosts] =
+      for suffix <- ["", ".hosts"], do: Path.join(Path.dirname(project), name <> suffix)
 
-    _files = File.cp_r!(release, copy)
     File.write!(hosts, "127.0.0.1 localhost\n127.0.1.1 #{name}\n")
+    File.mkdir!(root)
+    File.cp!("#{project}/my_app.env", "#{root}/my_app.env")
 
     script = ~s(echo #{name} >/proc/sys/kernel/hostname; cd "$0"; eval "$1")
-    Host.with_hosts_file(host, hosts).enter ++ ["unshare", "--uts", "sh", "-ec", script, copy]
+
+    shell =
+      Host.with_hosts_file(host, hosts).enter ++
+        ["unshare", "--uts", "sh", "-ec", script, project]
+
+    server = %{root: root, shell: shell}
+    :restart = deploy(server, "20261230-100000")
+    server
   end
 
-  @doc "With `exec`, the port's process is the node itself."
-  @spec start(shell, Release.environment()) :: port
-  def start(shell, environment \\ []) do
-    script = String.replace(Manual.block(@deploying, "on each host"), "bin/", "exec bin/")
-    Release.open(shell ++ [script], environment)
+  @doc "Runs the commands of a deploy at this time. The caller stands in for systemd, so the result says whether they ask for a restart."
+  @spec deploy(server, time :: String.t()) :: :restart | :failed
+  def deploy(server, time) do
+    switch(
+      server,
+      "date() { echo #{time}; }\n" <> Manual.block(@deploying, "for each deploy, on each host")
+    )
   end
 
-  @doc "What the command for the map prints."
-  @spec check(shell) :: String.t()
-  def check([program | arguments]) do
+  @doc "Goes back to the first deploy, with the result of `deploy/2`."
+  @spec go_back(server) :: :restart | :failed
+  def go_back(server), do: switch(server, Manual.block(@deploying, "to go back"))
+
+  defp switch(server, script) do
+    printed = run(server, ~s(systemctl\(\) { echo "systemctl $*"; }\n) <> script)
+    if printed =~ "systemctl restart my_app", do: :restart, else: :failed
+  end
+
+  @doc "Starts the node with the paths of the manual's unit. With `exec`, the port's process is the node itself."
+  @spec start(server, Release.environment()) :: port
+  def start(server, environment \\ []) do
+    unit = Manual.block(@deploying, "/etc/systemd/system/my_app.service")
+
+    [file, command] =
+      for key <- ~w(EnvironmentFile ExecStart), do: hd(Regex.run(~r"^#{key}=\K/.+"m, unit))
+
+    Release.open(command(server, "set -a; . #{file}; exec #{command}"), environment)
+  end
+
+  @doc "What the command for the map prints, or the same one with other code."
+  @spec check(server, code :: String.t() | nil) :: String.t()
+  def check(server, code \\ nil) do
     script = Manual.block(@deploying, "on any host")
-    elem(System.cmd(program, arguments ++ [script], stderr_to_stdout: true), 0)
+
+    run(
+      server,
+      if(code, do: String.replace(script, "NativeGossip.map(:lan)", code), else: script)
+    )
   end
+
+  @doc "The ports that the manual's command shows on a host."
+  @spec listening(Host.t()) :: [:inet.port_number()]
+  def listening(%Host{enter: [program | arguments]}) do
+    {printed, 0} =
+      System.cmd(
+        program,
+        arguments ++ ["sh", "-c", Manual.block(@deploying, "the ports that listen")]
+      )
+
+    :lists.usort(for [_, port] <- Regex.scan(~r/:(\d+) /, printed), do: String.to_integer(port))
+  end
+
+  defp run(server, script) do
+    [program | arguments] = command(server, script)
+    elem(System.cmd(program, arguments, stderr_to_stdout: true), 0)
+  end
+
+  defp command(server, script),
+    do: server.shell ++ [String.replace(script, "/opt/my_app", "'#{server.root}'")]
 end

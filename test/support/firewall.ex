@@ -5,7 +5,7 @@ defmodule NativeGossip.Test.Firewall do
   alias NativeGossip.Dev.Network.Host
 
   @deploying "docs/deploying.md"
-  @other_firewalls "docs/configuration.md"
+  @other_firewalls "docs/firewalls.md"
 
   @doc "Gives a host the usual table. These directions drop all but the loopback and established connections."
   @spec close(Host.t(), [:input | :output]) :: :ok
@@ -21,6 +21,18 @@ defmodule NativeGossip.Test.Firewall do
     Namespace.run(host.enter, ["nft", "table inet filter { #{Enum.join(chains, " ")} }"])
   end
 
+  @doc "Like `close/2` for what comes in, with iptables."
+  @spec close_with_iptables(Host.t()) :: :ok
+  def close_with_iptables(host) do
+    rules = [
+      "-P INPUT DROP",
+      "-A INPUT -i lo -j ACCEPT",
+      "-A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT"
+    ]
+
+    run(host, for(tool <- ~w(iptables ip6tables), rule <- rules, do: "#{tool} #{rule}"))
+  end
+
   @doc "The commands of Deploying in their order, with the network of the tests."
   @spec incoming_rules :: [String.t()]
   def incoming_rules, do: rules_of(@deploying)
@@ -29,8 +41,30 @@ defmodule NativeGossip.Test.Firewall do
   @spec rules :: [String.t()]
   def rules, do: incoming_rules() ++ rules_of(@other_firewalls)
 
-  defp rules_of(page) do
-    for [_, rule] <- Regex.scan(~r/^# (nft .*)$/m, File.read!(page)) do
+  @doc "The commands for iptables."
+  @spec iptables_rules :: [String.t()]
+  def iptables_rules, do: rules_of(@other_firewalls, "ip6?tables")
+
+  @doc "The same, changed for IPv6 as the manual says."
+  @spec ip6tables_rules :: [String.t()]
+  def ip6tables_rules do
+    changes = %{
+      "iptables" => "ip6tables",
+      "ip6tables" => "iptables",
+      "10.77.0.0/24" => "fd00:77::/64",
+      "igmp" => "ipv6-icmp"
+    }
+
+    [_, link_local] = Regex.run(~r/`(ip6tables .*?fe80.*?)`/, File.read!(@other_firewalls))
+
+    rules =
+      for rule <- iptables_rules(), do: String.replace(rule, Map.keys(changes), &changes[&1])
+
+    rules ++ [link_local]
+  end
+
+  defp rules_of(page, tool \\ "nft") do
+    for [_, rule] <- Regex.scan(~r/^# (#{tool} .*)$/m, File.read!(page)) do
       String.replace(rule, "10.0.0.", "10.77.0.")
     end
   end

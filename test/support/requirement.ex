@@ -23,6 +23,13 @@ defmodule NativeGossip.Test.Requirement do
     unmet("refusing connections needs nft and its reject", ["nft"], ["nft", rule])
   end
 
+  @doc "iptables, tried in a namespace of its own."
+  @spec iptables :: String.t() | nil
+  def iptables do
+    command = ~w(iptables -A INPUT -m addrtype --src-type LOCAL -j ACCEPT)
+    unmet("the rules for iptables need that program", ~w(iptables ip6tables), command)
+  end
+
   @doc "A bridge that says which groups its ports have joined; an emulated processor may not let it."
   @spec bridge_groups :: String.t() | nil
   def bridge_groups do

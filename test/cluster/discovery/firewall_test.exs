@@ -4,7 +4,7 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Namespace}
   alias NativeGossip.Dev.Network.Filter
-  alias NativeGossip.Test.{Firewall, Global}
+  alias NativeGossip.Test.{Firewall, Global, Requirement}
 
   defp walled_hosts(network) do
     for number <- 1..3 do
@@ -52,6 +52,23 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
     form_and_restart(hosts, &start_child(&1, seeds: Enum.map(hosts, fn host -> host.address end)))
   end
 
+  for {family, rules, options} <- [
+        {:inet, :iptables_rules, []},
+        {:inet6, :ip6tables_rules, [multicast_addr: "ff02::4747"]}
+      ] do
+    @tag skip: Requirement.netns() || Requirement.iptables()
+    test "the child forms its cluster behind iptables over #{family}", %{network: network} do
+      hosts = Enum.map(1..3, &Lan.host(network, &1, family: unquote(family)))
+
+      for host <- hosts do
+        Firewall.close_with_iptables(host)
+        Firewall.run(host, Firewall.unquote(rules)())
+      end
+
+      form_and_restart(hosts, &start_child(&1, unquote(options)))
+    end
+  end
+
   test "a running cluster keeps its connections while it gets them", %{network: network} do
     hosts = Enum.map(1..3, &Lan.host(network, &1))
     Enum.each(hosts, &Firewall.close(&1, []))
@@ -72,8 +89,31 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
   @ipv6_target {0xFD00, 0x99, 0, 0, 0, 0, 0, 1}
   @target {10, 77, 0, 1}
 
-  for {policy, closed} <- [accepts: [], drops: [:input]] do
-    test "only the cluster and the host reach our ports, on a table that #{policy}", context do
+  defp protect(host, :nft, policy) do
+    Firewall.close(host, if(policy == :drops, do: [:input], else: []))
+    own_rules = ["meta l4proto ipv6-icmp accept", "tcp dport 22 accept"]
+
+    Firewall.run(
+      host,
+      Enum.map(own_rules, &"nft add rule inet filter input #{&1}") ++ Firewall.rules()
+    )
+  end
+
+  defp protect(host, :iptables, policy) do
+    if policy == :drops, do: Firewall.close_with_iptables(host)
+    ssh = for tool <- ~w(iptables ip6tables), do: "#{tool} -A INPUT -p tcp --dport 22 -j ACCEPT"
+
+    Firewall.run(
+      host,
+      ["ip6tables -A INPUT -p ipv6-icmp -j ACCEPT" | ssh] ++ Firewall.iptables_rules()
+    )
+  end
+
+  for tool <- [:nft, :iptables], policy <- [:accepts, :drops] do
+    if tool == :iptables, do: @tag(skip: Requirement.netns() || Requirement.iptables())
+
+    test "only the cluster and the host reach our ports, if #{tool} #{policy} by default",
+         context do
       [host, outside] = Enum.map([1, 9], &Lan.host(context.network, &1))
 
       Namespace.ip(outside.enter, [
@@ -86,14 +126,7 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
         "address add fd00:99::1/64 dev eth0 nodad"
       ])
 
-      Firewall.close(host, unquote(closed))
-      own_rules = ["meta l4proto ipv6-icmp accept", "tcp dport 22 accept"]
-
-      Firewall.run(
-        host,
-        Enum.map(own_rules, &"nft add rule inet filter input #{&1}") ++ Firewall.rules()
-      )
-
+      protect(host, unquote(tool), unquote(policy))
       [server, visitor] = Enum.map([host, outside], &Lan.beam(&1, name: nil))
       listen(server, [22, 4370, 4379])
       ports = [22, 4369, 4370, 4379]
@@ -152,7 +185,7 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
   end
 
   test "each Windows rule names the cluster's network" do
-    rules = Regex.scan(~r/^> New-NetFirewallRule .*$/m, File.read!("docs/configuration.md"))
+    rules = Regex.scan(~r/^> New-NetFirewallRule .*$/m, File.read!("docs/firewalls.md"))
     assert [_tcp, _udp] = rules
     for [rule] <- rules, do: assert(rule =~ "-RemoteAddress 10.0.0.0/24")
   end

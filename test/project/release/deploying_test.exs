@@ -13,7 +13,7 @@ for way <- [:topology, :child] do
       test "it forms a cluster behind the firewall, #{if multicast?, do: "with", else: "without"} multicast",
            %{network: network, tmp_dir: folder} do
         options = if unquote(multicast?), do: [], else: [Deployment.seeds()]
-        release = Deployment.build(folder, unquote(way), options)
+        project = Deployment.build(folder, unquote(way), options)
         [accepting, dropping] = hosts = Enum.map(5..6, &Lan.host(network, &1))
         Firewall.close(dropping, [:input])
 
@@ -22,7 +22,7 @@ for way <- [:topology, :child] do
           unless unquote(multicast?), do: Filter.only_unicast(host)
         end
 
-        [one, other] = Enum.map([accepting, dropping], &Deployment.install(release, &1))
+        [one, other] = Enum.map([accepting, dropping], &Deployment.install(project, &1))
         [crashing, staying] = Enum.map([one, other], &Deployment.start/1)
         await_whole(one)
         assert Release.output(staying) =~ ~s(connected to :my_app@room5)
@@ -33,6 +33,43 @@ for way <- [:topology, :child] do
         Release.await_exit(crashing)
         Deployment.start(one)
         Enum.each([one, other], &await_whole/1)
+      end
+    end
+
+    if way == :child do
+      test "a later deploy leaves the running node alone, may fail, and can be undone", context do
+        project = Deployment.build(context.tmp_dir, :child, [])
+
+        [one, other] =
+          for n <- 5..6, do: Deployment.install(project, Lan.host(context.network, n))
+
+        [first, _staying] = Enum.map([one, other], &Deployment.start/1)
+        await_whole(one)
+
+        assert Deployment.deploy(one, "second") == :restart
+        await_whole(other)
+        assert folder(one) == "20261230-100000"
+        second = restart(one, first)
+        assert folder(one) == "second"
+
+        File.write!("#{project}/my_app.tar.gz", "cut off")
+        assert Deployment.deploy(one, "broken") == :failed
+        third = restart(one, second)
+        assert folder(one) == "second"
+
+        assert Deployment.go_back(one) == :restart
+        restart(one, third)
+        assert folder(one) == "20261230-100000"
+      end
+
+      defp folder(server),
+        do: server |> Deployment.check(":code.root_dir()") |> String.trim() |> Path.basename()
+
+      defp restart(server, node) do
+        {:os_pid, os_pid} = Port.info(node, :os_pid)
+        OsProcess.signal(os_pid, "TERM")
+        assert Release.await_exit(node) == 0
+        tap(Deployment.start(server), fn _node -> await_whole(server) end)
       end
     end
 

@@ -4,7 +4,7 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
 
   alias NativeGossip.Dev.{Beam, Lan, OsProcess}
   alias NativeGossip.Dev.Network.Host
-  alias NativeGossip.Test.{Build, Capture, Manual, Release}
+  alias NativeGossip.Test.{Build, Capture, Deployment, Manual, Release}
 
   @page "docs/encryption.md"
   @cookie "the-cookie-of-this-test"
@@ -27,7 +27,8 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     for {file, text} <- [
           {"rel/overlays/tls.conf", Manual.block(@page, "rel/overlays/tls.conf")},
           {"rel/env.sh.eex", @heart <> Manual.block(@page, "rel/env.sh.eex")},
-          {"rel/vm.args.eex", Enum.join(Lan.resolve_flag(), " ")}
+          {"rel/vm.args.eex", Enum.join(Lan.resolve_flag(), " ")},
+          {"rel/remote.vm.args.eex", Manual.block("docs/deploying.md", "rel/remote.vm.args.eex")}
         ] do
       File.mkdir_p!(Path.dirname(Path.join(folder, file)))
       File.write!(Path.join(folder, file), text)
@@ -120,6 +121,7 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     await_output(shell, "iex(app@room1)")
     Port.command(shell, ~S|IO.puts("visible: #{inspect(Node.list())}")| <> "\n")
     await_output(shell, "visible: [:app@room2]")
+    assert [_epmd, _node] = Deployment.listening(one)
 
     # A shell may outlive its terminal, so this ends its VM.
     Port.command(shell, ":erpc.cast(node(Process.group_leader()), :erlang, :halt, [])\n")
@@ -171,6 +173,7 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
 
     shell = open(host, context.pem, ["script", "-qc", "#{flags}; #{console}", "/dev/null"])
     await_output(shell, "iex(app@room1)")
+    assert [_epmd, _node] = Deployment.listening(host)
 
     build = for {name, value} <- Build.copy(context.folder), do: "#{name}=#{value}"
     task = open(host, context.pem, ["env" | build] ++ ["sh", "-c", "#{flags}; #{map}"])

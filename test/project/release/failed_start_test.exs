@@ -12,12 +12,12 @@ defmodule NativeGossip.Project.Release.FailedStartTest do
     recipe = Manual.block("docs/application.md", "lib/my_app/application.ex")
     [await] = Regex.run(~r/{NativeGossip.Await.*},/, recipe)
     await = String.replace(await, "90_000", ~S|System.get_env("TIMEOUT", "90000")|)
-    release = Deployment.build(context.tmp_dir, :child, [Deployment.seeds()], await)
+    project = Deployment.build(context.tmp_dir, :child, [Deployment.seeds()], await)
 
     [here, there] = hosts = Enum.map(5..6, &Lan.host(context.network, &1))
     Enum.each(hosts, &Filter.only_unicast/1)
     Filter.drop_udp_of(there, here, 45_892)
-    [one, _other] = shells = Enum.map(hosts, &Deployment.install(release, &1))
+    [one, _other] = servers = Enum.map(hosts, &Deployment.install(project, &1))
 
     # On a busy machine, the time for an explanation may run out, so this restarts the node like a service manager.
     fail = fn ->
@@ -31,7 +31,7 @@ defmodule NativeGossip.Project.Release.FailedStartTest do
 
     Filter.clear(there)
 
-    for node <- Enum.map(shells, &Deployment.start/1) do
+    for node <- Enum.map(servers, &Deployment.start/1) do
       passed? = &(&1 =~ "1 other node: connected to :my_app@room")
       Release.await("Await has passed", fn -> Release.output(node) end, passed?)
     end

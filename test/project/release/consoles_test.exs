@@ -1,0 +1,74 @@
+defmodule NativeGossip.Project.Release.ConsolesTest do
+  @moduledoc "Consoles with the manual's flags attach, and don't listen. `encryption_test.exs` has those with TLS."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Lan, OsProcess}
+  alias NativeGossip.Dev.Network.Host
+  alias NativeGossip.Test.{Deployment, Manual, Release}
+
+  @page "docs/deploying.md"
+
+  setup_all do
+    folder = Path.expand("tmp/consoles")
+    File.rm_rf!(folder)
+    on_exit(fn -> File.rm_rf!(folder) end)
+    File.mkdir_p!("#{folder}/rel")
+    file = "rel/remote.vm.args.eex"
+    File.write!("#{folder}/#{file}", Manual.block(@page, file))
+    %{folder: folder, program: Release.program(Release.make(folder))}
+  end
+
+  # As in a container, the consoles inherit the flags that pin the ports.
+  defp environment(family) do
+    [_, pinned] = Regex.run(~r/ERL_AFLAGS="(.+)"/, File.read!("docs/containers.md"))
+
+    [
+      {"ERL_AFLAGS", "-start_epmd false -proto_dist #{family}_tcp #{pinned}"},
+      {"RELEASE_COOKIE", "consoles"},
+      {"RELEASE_NODE", "my_app@kitchen"},
+      {"TERM", "xterm"}
+    ]
+  end
+
+  for family <- [:inet, :inet6] do
+    test "over #{family}, only the node listens, also after it has crashed", context do
+      host = Lan.host(context.network, 1, family: unquote(family))
+      file = Path.join(context.folder, "hosts-#{unquote(family)}")
+      File.write!(file, "#{host.address} kitchen\n")
+      host = Host.with_hosts_file(host, file)
+      open = &Release.open(host.enter ++ &1, environment(unquote(family)))
+
+      crashing = open.([context.program, "start"])
+      await_node(host, context.program, unquote(family))
+      {:os_pid, os_pid} = Port.info(crashing, :os_pid)
+      OsProcess.kill(os_pid)
+      Release.await_exit(crashing)
+      open.([context.program, "start"])
+      await_node(host, context.program, unquote(family))
+
+      [_title, iex] = String.split(Manual.block(@page, "a console"), "\n", trim: true)
+
+      for command <- ["'#{context.program}' remote", iex] do
+        shell = open.(["script", "-qc", command, "/dev/null"])
+        await_output(shell, "iex(my_app@kitchen)")
+        assert Deployment.listening(host) == [4369, 4370]
+
+        # A shell may outlive its terminal, so this ends its VM.
+        Port.command(shell, ":erpc.cast(node(Process.group_leader()), :erlang, :halt, [])\n")
+        Release.await_exit(shell)
+      end
+    end
+  end
+
+  # The node counts the listening VMs while `rpc` is attached.
+  defp await_node(host, program, family) do
+    count = ~S[IO.write(:os.cmd(~c"ss -ltnp | grep -c beam"))]
+    [enter | arguments] = host.enter ++ [program, "rpc", count]
+    ask = fn -> System.cmd(enter, arguments, env: environment(family), stderr_to_stdout: true) end
+    assert Release.await("it answers", ask, &match?({_, 0}, &1)) == {"1\n", 0}
+  end
+
+  defp await_output(port, text) do
+    Release.await("it prints #{text}", fn -> Release.output(port) end, &(&1 =~ text))
+  end
+end
