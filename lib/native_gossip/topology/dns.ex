@@ -53,7 +53,8 @@ defmodule NativeGossip.Topology.Dns do
   end
 
   # All candidates are asked for at once, so that those without an answer only take their time once. A search domain that
-  # doesn't answer ends the search, as it does for the system: a later one may have another cluster of that name.
+  # doesn't answer ends the search, as it does for the system: a later one may have another cluster of that name. The name
+  # as given doesn't end it, since a short one goes to the upstream server, which may take seconds to fail.
   defp search_srv(name) do
     as_given = ~c"#{name}."
 
