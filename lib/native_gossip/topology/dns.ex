@@ -107,9 +107,10 @@ defmodule NativeGossip.Topology.Dns do
     end
   end
 
-  # This has no cache. After a SERVFAIL, it moves on without a pause, as the system's resolver does.
+  # This has no cache. After a SERVFAIL, it moves on without a pause, as the system's resolver does. `:inet_res` takes
+  # that setting for a single query too, although its type doesn't list it.
   defp ask(name, type, options) do
-    case :inet_res.resolve(name, :in, type, [servfail_retry_timeout: 0] ++ options) do
+    case :inet_res.resolve(name, :in, type, Keyword.put(options, :servfail_retry_timeout, 0)) do
       {:ok, message} ->
         answers = Enum.map(:inet_dns.msg(message, :anlist), &:inet_dns.rr/1)
         {:ok, for(answer <- answers, answer[:type] == type, do: answer[:data])}
