@@ -35,8 +35,9 @@ defmodule NativeGossip.Diagnosis.Shortfall do
     end)
   end
 
-  # Causes come first, because the log of an overloaded node may only take one line in time.
   defp lines({:ok, snapshot, []}), do: [summary(snapshot), @no_cause]
+
+  # Causes come first, because the log of an overloaded node may only take one line in time.
   defp lines({:ok, snapshot, causes}), do: causes ++ [summary(snapshot)]
   defp lines(:not_running), do: [not_running()]
 
