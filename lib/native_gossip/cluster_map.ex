@@ -75,8 +75,16 @@ defmodule NativeGossip.ClusterMap do
     Arguments.validate!(options, schema, "the map").timeout
   end
 
+  @may_isolate [
+    :local_only,
+    :no_seeds,
+    :bound_to_one_address,
+    :broadcast_to_group,
+    :unknown_option
+  ]
+
   # Leaves out advice with one of the `omitted` codes. By default that is advice about a node's options, which says nothing
-  # about the cluster. But it may say why a node is alone, so the map of a lone node keeps it.
+  # about the cluster. The map of a lone node keeps those that may be the reason.
   @doc false
   @spec assemble(Survey.t(), DateTime.t(), omitted :: [atom]) :: t
   def assemble(survey, at, omitted \\ Table.codes(:options)) do
@@ -91,7 +99,7 @@ defmodule NativeGossip.ClusterMap do
     }
 
     findings = Findings.of(map, answers)
-    omitted = if Outline.lone?(map), do: [], else: omitted
+    omitted = if Outline.lone?(map), do: omitted -- @may_isolate, else: omitted
     %{map | findings: Enum.reject(findings, &(&1.code in omitted and Rules.advice?(&1)))}
   end
 

@@ -146,7 +146,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
     :ok = Beam.call(beam, :sys, :resume, [loop])
   end
 
-  test "the map of a lone node has the findings of its status", %{here: here} do
+  test "the map of a lone node says why it is alone, as its status does", %{here: here} do
     for options <- [[secret: nil], [seeds: here.address]] do
       beam = start(here, options)
       map = Beam.call(beam, NativeGossip, :map, [:lan])
