@@ -82,9 +82,8 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
 
   test "a stranger's packets don't hide a silent seed", %{here: here, there: there} = context do
     Filter.drop_udp(there, :input, 45_892)
-
-    start(Lan.host(context.network, 3), seeds: here.address, secret: "another secret of this test")
-
+    stranger = Lan.host(context.network, 3)
+    start(stranger, seeds: here.address, secret: "another secret of this test")
     await_cause(start(here, seeds: @seeds), ~r/\[undecryptable\].*\n\[seeds_silent\]/)
   end
 
