@@ -84,7 +84,7 @@ defmodule NativeGossip.ClusterMap do
   ]
 
   # Leaves out advice with one of the `omitted` codes. By default that is advice about a node's options, which says nothing
-  # about the cluster. The map of a lone node keeps those that may be the reason.
+  # about the cluster. The map of a lone node keeps what may explain why it is alone.
   @doc false
   @spec assemble(Survey.t(), DateTime.t(), omitted :: [atom]) :: t
   def assemble(survey, at, omitted \\ Table.codes(:options)) do

@@ -159,8 +159,8 @@ defmodule NativeGossip.Diagnosis.Rules do
   end
 
   @doc """
-  The findings that most likely explain why nodes are missing. One that is about a node says enough. Any other may be a
-  stranger's fault, so it comes with the first finding about the seeds.
+  The findings that most likely explain why nodes are missing. If the first one names a node, it is enough. Otherwise it may
+  be about a stranger's packets, so this returns the first finding about the seeds and the first about anything else.
   """
   @spec likeliest_causes([Finding.t()]) :: [Finding.t()]
   def likeliest_causes(findings) do

@@ -17,7 +17,7 @@ defmodule NativeGossip.Diagnosis.Shortfall do
 
   @no_cause "no cause is known. Check that the missing nodes run, then their logs and the firewalls"
 
-  @doc "Logs what this node has heard, and the likeliest cause. Finding that takes #{@limit_ms} ms at most."
+  @doc "Logs the likeliest cause, and what this node has heard. The search takes #{@limit_ms} ms at most."
   @spec log(topology :: atom, waited_ms :: non_neg_integer, complete? :: (... -> boolean)) :: :ok
   def log(topology, waited_ms, complete?) do
     deadline = now() + @limit_ms
@@ -48,9 +48,9 @@ defmodule NativeGossip.Diagnosis.Shortfall do
 
   defp examine(entry, deadline) do
     with {:ok, snapshot} <- until(deadline, fn -> Snapshot.take(entry, :causes) end) do
-      known = Enum.reject(snapshot.status.findings, &(&1.code == :seed_unresolved))
       probed = with {:error, _slow} <- until(deadline, fn -> probe(entry, snapshot) end), do: []
-      {:ok, snapshot, Rules.likeliest_causes(known ++ of_seeds(snapshot) ++ probed)}
+      findings = snapshot.status.findings ++ of_seeds(snapshot) ++ probed
+      {:ok, snapshot, Rules.likeliest_causes(findings)}
     end
   end
 
