@@ -80,6 +80,9 @@ defmodule NativeGossip.ClusterMap do
     :no_seeds,
     :bound_to_one_address,
     :broadcast_to_group,
+    :secret_nil,
+    :secret_padded,
+    :secret_several_lines,
     :unknown_option
   ]
 

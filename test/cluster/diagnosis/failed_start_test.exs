@@ -146,7 +146,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
   end
 
   test "the map of a lone node says why it is alone, as its status does", %{here: here} do
-    for options <- [[secret: nil], [seeds: here.address]] do
+    for options <- [[secret: nil], [secret: "the secret of this test "], [seeds: here.address]] do
       beam = start(here, options)
       map = Beam.call(beam, NativeGossip, :map, [:lan])
       assert [_ | _] = findings = Enum.map(Lan.status(beam).findings, &to_string/1)
