@@ -62,6 +62,10 @@ defmodule NativeGossip.Test.LateGreeting do
       {:"$gen_cast", {:init_connect, _version, ^new, _locker}} = greeting ->
         hold(server, new, held ++ [greeting])
 
+      # A link keeps the order. If this overtook the greeting, the two would restart their handshake again and again.
+      {:init_connect_ack, ^new, _owners_tag, _own_tag} = ack ->
+        hold(server, new, held ++ [ack])
+
       {:"$gen_cast", {:in_sync, ^new, _known?}} = in_sync ->
         hold(server, new, held ++ [in_sync])
 
