@@ -12,7 +12,7 @@ defmodule NativeGossip.ClusterMap do
   | `findings` | the findings of all nodes, and those that only a comparison shows: see `t:finding/0` |
   """
 
-  alias NativeGossip.ClusterMap.{Answer, Findings, Html, Nodes, Outline, Survey, Text}
+  alias NativeGossip.ClusterMap.{Answer, Findings, Html, Nodes, Survey, Text}
   alias NativeGossip.Diagnosis.{Rules, Table}
   alias NativeGossip.Options.Arguments
   alias NativeGossip.Output.{Json, Older}
@@ -87,7 +87,7 @@ defmodule NativeGossip.ClusterMap do
   ]
 
   # Leaves out advice with one of the `omitted` codes. By default that is advice about a node's options, which says nothing
-  # about the cluster. The map of a lone node keeps what may explain why it is alone.
+  # about the cluster. The map of a node that has met no other keeps what may explain that.
   @doc false
   @spec assemble(Survey.t(), DateTime.t(), omitted :: [atom]) :: t
   def assemble(survey, at, omitted \\ Table.codes(:options)) do
@@ -102,7 +102,7 @@ defmodule NativeGossip.ClusterMap do
     }
 
     findings = Findings.of(map, answers)
-    omitted = if Outline.lone?(map), do: omitted -- @may_isolate, else: omitted
+    omitted = if length(map.nodes) == 1, do: omitted -- @may_isolate, else: omitted
     %{map | findings: Enum.reject(findings, &(&1.code in omitted and Rules.advice?(&1)))}
   end
 

@@ -46,10 +46,6 @@ defmodule NativeGossip.ClusterMap.Outline do
     )
   end
 
-  @doc "Whether the map has one node, apart from those that are gone."
-  @spec lone?(ClusterMap.t()) :: boolean
-  def lone?(map), do: Enum.count(map.nodes, &(&1.status != :gone)) == 1
-
   @doc "How a node is, and what to say next to its name."
   @spec condition(ClusterMap.t(), ClusterMap.node_map()) ::
           {:healthy | :faulty | :lost | :unknown, String.t()}
@@ -81,6 +77,8 @@ defmodule NativeGossip.ClusterMap.Outline do
 
     if notes == [], do: [verdict], else: [verdict, section("note", notes)]
   end
+
+  defp lone?(map), do: Enum.count(map.nodes, &(&1.status != :gone)) == 1
 
   defp section(noun, findings) do
     items = findings |> Enum.chunk_by(& &1.code) |> Enum.flat_map(&shorten/1)

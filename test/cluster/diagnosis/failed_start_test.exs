@@ -155,4 +155,18 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
       Beam.stop(beam)
     end
   end
+
+  test "the map doesn't blame options with which the node has met a peer", context do
+    options = [seeds: @seeds, secret: "the secret of this test "]
+    [beam, other] = beams = Enum.map([context.here, context.there], &start(&1, options))
+    Mesh.await(beams)
+    states = fn -> Enum.map(Beam.call(beam, NativeGossip, :peers, [:lan]), & &1.state) end
+    Await.until("it has heard the peer", states, &(&1 == [:connected]))
+    Beam.stop(other)
+
+    draw = fn -> Beam.call(beam, NativeGossip, :map, [:lan]) end
+    gone? = fn map -> Enum.any?(map.nodes, &(&1.status == :gone)) end
+    map = Await.until("the peer is gone", draw, gone?)
+    refute :secret_padded in Enum.map(map.findings, & &1.code)
+  end
 end
