@@ -29,6 +29,9 @@ defmodule NativeGossip.Test.LateGreeting do
     Global.connect(new, owner)
     await_state(new, owner, :working)
 
+    # The owner only answers if it learns of the connection before the third node introduces the new one.
+    _ = Await.until("the owner is connected", fn -> Beam.connected(owner) end, &(new.name in &1))
+
     Enum.each([new, third], &Global.release/1)
     await_state(new, third, :done)
     await_state(new, owner, if(slow == :link, do: :done))

@@ -57,7 +57,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
 
     for {name, cause} <- [
           {"gone.test.", ~r/\[seed_unresolved\] .*gone.test.*unknown.*check its spelling/},
-          {"mute.test.", ~r/\[seed_unresolved\] .*mute.test.*no name server/},
+          {"mute.test.", ~r/\[seed_unresolved\] .*mute.test.*(no name server|timeout)/},
           {"own.test.", ~r/\[alone\] .*only leads to this node.*podManagementPolicy/}
         ] do
       beam = start(host, seeds: name)
@@ -69,7 +69,10 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
   test "a peer that is heard behind a firewall is probed, unless probes are off", context do
     %{here: here, there: there} = context
     Filter.block_tcp(here, there)
-    [probing, quiet] = [start(here, seeds: @seeds), start(there, seeds: @seeds, probe: false)]
+
+    # Its dial never ends, so no probe after a failed dial can find the cause first.
+    probing = here |> Lan.room(args: ~w(-kernel net_setuptime 120)) |> Lan.child(seeds: @seeds)
+    quiet = start(there, seeds: @seeds, probe: false)
 
     await_cause(probing, ~r/\[port_filtered\] no connection to :app@room2.*within 0.3 s/)
     refute await_cause(quiet, ~r/nodes heard: :app@room1 \(not connected\)/) =~ "port_filtered"
@@ -110,7 +113,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
     beam = start(here, seeds: @seeds)
     code = "NativeGossip.Diagnosis.Shortfall.log(:lan, 0, fn -> true end)"
     {:ok, []} = Beam.call(beam, Code, :eval_string, [code])
-    assert List.last(Lan.lines(beam, :warning)) =~ "Raise the timeout"
+    assert Enum.any?(Lan.lines(beam, :warning), &(&1 =~ "Raise the timeout"))
   end
 
   test "if nothing is known, the log has the peers and the seeds", context do

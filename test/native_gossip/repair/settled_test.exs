@@ -48,6 +48,13 @@ defmodule NativeGossip.Repair.SettledTest.Case do
     on_exit(fn -> OsProcess.kill(beam.os_pid) end)
   end
 
+  # On a busy machine, the join itself may take long enough to make them old.
+  def make_connections_young(beam) do
+    child = [NativeGossip.Application, NativeGossip.Repair.Settled]
+    :ok = Beam.call(beam, Supervisor, :terminate_child, child)
+    {:ok, _pid} = Beam.call(beam, Supervisor, :restart_child, child)
+  end
+
   # A connection counts as old after 5 s.
   def let_connections_age do
     began = System.monotonic_time(:millisecond)
@@ -123,6 +130,7 @@ defmodule NativeGossip.Repair.SettledTest.Frozen do
   test "the first health checks don't wait for a frozen peer either", %{new: new} = context do
     assert {:error, _alone} = Beam.call(new, NativeGossip, :await, [:lan, [nodes: 2, timeout: 0]])
     join(context)
+    make_connections_young(new)
 
     assert {:error, _too_few} =
              Beam.call(new, NativeGossip, :await, [:lan, [nodes: 3, timeout: 0]])
@@ -166,11 +174,7 @@ defmodule NativeGossip.Repair.SettledTest.Old do
     questions = count_calls(owner, {:global, :info, 0})
     :ok = Beam.call(owner, :sys, :suspend, [:global_name_server])
 
-    # This makes the connections young, however long the start has taken.
-    for step <- [:terminate_child, :restart_child],
-        do:
-          Beam.call(new, Supervisor, step, [NativeGossip.Application, NativeGossip.Repair.Settled])
-
+    make_connections_young(new)
     assert {:error, _names_missing} = start_child(new, 1_000)
     let_connections_age()
     for _check <- 1..2, do: assert(names_missing?(new, 0))

@@ -2,7 +2,7 @@ defmodule NativeGossip.Project.Release.FailedStartTest do
   @moduledoc "A release with the manual's `Await` for singletons, on a host whose seed is behind a firewall."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
-  alias NativeGossip.Dev.{Await, Lan}
+  alias NativeGossip.Dev.Lan
   alias NativeGossip.Dev.Network.Filter
   alias NativeGossip.Test.{Deployment, Manual, Release}
 
@@ -27,7 +27,7 @@ defmodule NativeGossip.Project.Release.FailedStartTest do
     end
 
     cause = ~r/The start fails.*\[warning\][^\n]*\[seeds_silent\][^\n]*10.77.0.6[^\n]*firewall/s
-    Await.until("the cause is printed", fail, &(&1 =~ cause))
+    Release.await("the cause is printed", fail, &(&1 =~ cause))
 
     Filter.clear(there)
 
