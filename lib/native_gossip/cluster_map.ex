@@ -87,7 +87,7 @@ defmodule NativeGossip.ClusterMap do
   ]
 
   # Leaves out advice with one of the `omitted` codes. By default that is advice about a node's options, which says nothing
-  # about the cluster. The map of a node that has met no other keeps what may explain that.
+  # about the cluster. The map of a node that knows of no other keeps what may explain that.
   @doc false
   @spec assemble(Survey.t(), DateTime.t(), omitted :: [atom]) :: t
   def assemble(survey, at, omitted \\ Table.codes(:options)) do

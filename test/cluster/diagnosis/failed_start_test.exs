@@ -57,7 +57,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
 
     for {name, cause} <- [
           {"gone.test.", ~r/\[seed_unresolved\] .*gone.test.*unknown.*check its spelling/},
-          {"mute.test.", ~r/\[seed_unresolved\] .*mute.test.*(no name server|timeout)/},
+          {"mute.test.", ~r/\[seed_unresolved\] .*mute.test.*no name server/},
           {"own.test.", ~r/\[alone\] .*only leads to this node.*podManagementPolicy/}
         ] do
       beam = start(host, seeds: name)
@@ -70,7 +70,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
     %{here: here, there: there} = context
     Filter.block_tcp(here, there)
 
-    # Its dial never ends, so no probe after a failed dial can find the cause first.
+    # Its dial outlasts the test, so no probe after a failed dial can find the cause first.
     probing = here |> Lan.room(args: ~w(-kernel net_setuptime 120)) |> Lan.child(seeds: @seeds)
     quiet = start(there, seeds: @seeds, probe: false)
 
@@ -113,7 +113,9 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
     beam = start(here, seeds: @seeds)
     code = "NativeGossip.Diagnosis.Shortfall.log(:lan, 0, fn -> true end)"
     {:ok, []} = Beam.call(beam, Code, :eval_string, [code])
-    assert Enum.any?(Lan.lines(beam, :warning), &(&1 =~ "Raise the timeout"))
+    log = Enum.join(Lan.lines(beam, :warning), "\n")
+    assert log =~ "Raise the timeout"
+    refute log =~ "nodes heard"
   end
 
   test "if nothing is known, the log has the peers and the seeds", context do
