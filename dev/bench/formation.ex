@@ -87,7 +87,8 @@ defmodule NativeGossip.Bench.Formation do
   defp run_once(run, side, hosts, arguments) do
     Benchmark.progress("#{length(hosts)} nodes, run #{run}, #{side}")
     flags = if side == :ours, do: Lan.resolve_flag(), else: []
-    beams = if arguments[:tls], do: boot_with_tls(hosts, flags), else: Crowd.boot(hosts, flags)
+    tls = if arguments[:tls], do: Tls.arguments(Mix.Project.build_path()), else: []
+    beams = Crowd.boot(hosts, flags ++ tls)
 
     ms =
       CpuLimit.during(Enum.map(beams, & &1.os_pid), arguments[:cpu], fn -> form(beams, side) end)
@@ -95,12 +96,6 @@ defmodule NativeGossip.Bench.Formation do
     losses = Enum.concat(all(beams, Encounters, :lost, []))
     _ = beams |> Enum.map(&Task.async(Beam, :stop, [&1])) |> Task.await_many(:infinity)
     [{side, ms}, {:"#{side}_cuts", div(length(losses), 2)}]
-  end
-
-  defp boot_with_tls(hosts, flags) do
-    beams = Crowd.boot(hosts, flags ++ Tls.arguments(Mix.Project.build_path()))
-    _ = all(beams, Member, :load, [[:asn1, :public_key, :ssl]])
-    beams
   end
 
   defp form(beams, side) do

@@ -52,6 +52,7 @@ defmodule NativeGossip.Dev.Beam do
     os_pid = peer |> :peer.call(:os, :getpid, [], @call_ms) |> List.to_integer()
     beam = %__MODULE__{peer: peer, name: name && String.to_atom(name), os_pid: os_pid}
     start_elixir(beam)
+    if "inet_tls" in Keyword.get(options, :args, []), do: load_tls(beam)
 
     for application <- Keyword.get(options, :applications, @applications) do
       {:ok, _} = call(beam, Application, :ensure_all_started, [application])
@@ -77,6 +78,18 @@ defmodule NativeGossip.Dev.Beam do
       do: :persistent_term.put(__MODULE__, call(beam, :erlang, :loaded, []) -- before)
 
     :ok
+  end
+
+  # A release does this at boot. Otherwise the first dial has to, and on a busy machine that takes more than its 7 s.
+  @spec load_tls(t) :: :ok
+  defp load_tls(beam) do
+    for application <- [:asn1, :crypto, :public_key, :ssl] do
+      :ok = call(beam, Application, :ensure_loaded, [application])
+      modules = call(beam, Application, :spec, [application, :modules])
+      :ok = call(beam, :code, :ensure_modules_loaded, [modules])
+    end
+
+    :ok = call(beam, :code, :ensure_modules_loaded, [[:base64, :calendar, :gen_statem]])
   end
 
   @doc """
