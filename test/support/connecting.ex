@@ -26,8 +26,19 @@ defmodule NativeGossip.Test.Connecting do
 
   @doc "Waits until a probe names this cause."
   @spec await_cause(Beam.t(), Beam.t(), atom) :: atom
-  def await_cause(beam, other, cause) do
-    probe = fn -> Beam.call(beam, Probe, :run, [other.name]).cause end
-    Await.until("the cause is #{cause}", probe, &(&1 == cause))
+  def await_cause(beam, other, cause),
+    do: Await.until("the cause is #{cause}", fn -> probe(beam, other) end, &(&1 == cause))
+
+  @doc "The same, with an attempt before each probe. On a busy machine, the observer of an attempt may come too late."
+  @spec fail_until(Beam.t(), Beam.t(), atom) :: atom
+  def fail_until(beam, other, cause) do
+    attempt = fn ->
+      _error = fail(beam, other)
+      probe(beam, other)
+    end
+
+    Await.until("the cause is #{cause}", attempt, &(&1 == cause))
   end
+
+  defp probe(beam, other), do: Beam.call(beam, Probe, :run, [other.name]).cause
 end

@@ -20,8 +20,15 @@ defmodule NativeGossip.Test.CrossedDials do
     Global.await_sync([slow, third])
 
     set_fate(slow, refused, :held)
-    set_fate(refused, slow, :refused)
+    set_fate(refused, slow, :held)
     Global.connect(refused, third)
+
+    # The failure cuts connections. An exchange that is still under way would lose its introduction, or dial again.
+    expects? = fn -> Beam.call(slow, NativeGossip.Otp.Global, :expects?, [refused.name]) end
+    _ = Await.until("they are introduced", expects?, & &1)
+    locks = fn -> Beam.call_all([slow, refused, third], :ets, :tab2list, [:global_locks]) end
+    _ = Await.until("the exchange is over", locks, &(&1 == [[], [], []]))
+    set_fate(refused, slow, :refused)
 
     failed? = &Enum.any?(&1, fn {_level, line} -> line =~ "failed to connect" end)
     _ = Await.until("one dial has failed", fn -> Beam.logs(refused) end, failed?)

@@ -22,7 +22,7 @@ defmodule NativeGossip.Test.Load do
   def visit(node) do
     data = :binary.copy("x", 10_000_000)
     true = Node.connect(node)
-    spawn(fn -> send({:nobody, node}, data) end)
+    spawn(fn -> :erlang.send({:nobody, node}, data, [:noconnect]) end)
     Process.sleep(30)
     Node.disconnect(node)
   end

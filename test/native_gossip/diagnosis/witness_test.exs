@@ -26,13 +26,11 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     :ok = Beam.call(a, :logger, :set_primary_config, [:level, :none])
 
     other_cookie = beam(epmd, "b", cookie: "another")
-    fail(a, other_cookie)
-    await_cause(a, other_cookie, :cookie)
+    fail_until(a, other_cookie, :cookie)
 
     refusing = beam(epmd, "c")
     :ok = Beam.call(refusing, :net_kernel, :allow, [[:"friend@127.0.0.1"]])
-    fail(a, refusing)
-    await_cause(a, refusing, :not_allowed)
+    fail_until(a, refusing, :not_allowed)
   end
 
   test "another cookie is known if only the other node dials", %{epmd: epmd} do
@@ -58,7 +56,8 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
 
   # With a third node, `global` may cut this pair as well.
   test "a call of Node.disconnect/1 isn't mistaken for `global`", %{epmd: epmd} do
-    [d, e] = for name <- ~w(d e), do: beam(epmd, name)
+    # The last messages of `global`'s exchange would dial again.
+    [d, e] = for name <- ~w(d e), do: beam(epmd, name, args: ~w(-kernel dist_auto_connect never))
     assert Beam.call(d, Node, :connect, [e.name])
     for one <- [d, e], do: :ok = Beam.call(one, :global, :sync, [])
     assert Beam.call(d, Node, :disconnect, [e.name])

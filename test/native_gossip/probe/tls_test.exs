@@ -31,7 +31,6 @@ defmodule NativeGossip.Probe.TlsTest do
     assert cause.(plain, one) == :tls_there
     assert cause.(one, plain) == :tls_here
     assert cause.(one, other) == :reachable
-    Connecting.fail(one, other)
-    Connecting.await_cause(one, other, :cookie)
+    Connecting.fail_until(one, other, :cookie)
   end
 end

@@ -3,6 +3,8 @@ defmodule NativeGossip.Repair.SettledTest.Case do
   use ExUnit.CaseTemplate
 
   alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Lan, OsProcess}
+  alias NativeGossip.Otp
+  alias NativeGossip.Repair.NameExchange
   alias NativeGossip.Test.Global
 
   using do
@@ -22,6 +24,11 @@ defmodule NativeGossip.Repair.SettledTest.Case do
     Global.connect(owner, third)
     Global.await_sync([owner, third])
     :yes = Global.register(owner, :singleton)
+
+    # A release does this at boot. On a busy machine, it would use up the half second of a first check.
+    modules = [NameExchange, Otp, Otp.Global, Task.Supervised]
+    :ok = Beam.call(new, :code, :ensure_modules_loaded, [modules])
+
     %{new: new, owner: owner, third: third, beams: [new, owner, third], epmd: epmd}
   end
 
@@ -31,6 +38,17 @@ defmodule NativeGossip.Repair.SettledTest.Case do
   def join(%{new: new, third: third, beams: beams}) do
     Global.connect(new, third)
     Global.await_sync(beams)
+  end
+
+  # The peers report the loss to each other, and a late report would cut the next connection.
+  def leave(%{new: new, owner: owner, third: third}) do
+    Beam.call(new, :global, :disconnect, [])
+
+    for {peer, other} <- [{owner, third}, {third, owner}] do
+      known = fn -> Map.keys(Beam.call(peer, Otp.Global, :view, [peer.name]).exchanges) end
+      Await.until("it has noticed", known, &(new.name not in &1))
+      :ok = Beam.call(peer, Otp.Global, :ping, [peer.name, other.name])
+    end
   end
 
   def names_missing?(beam, timeout) do
@@ -119,8 +137,7 @@ defmodule NativeGossip.Repair.SettledTest.Frozen do
     OsProcess.signal(owner.os_pid, "CONT")
 
     # `global` takes all of the node's connections down with the first.
-    Beam.call(new, :global, :disconnect, [])
-    Await.until("the owner has noticed", fn -> Beam.connected(owner) end, &(new.name not in &1))
+    leave(context)
     Enum.each(beams -- [new], &Global.connect(new, &1))
     Global.await_sync(beams)
     Global.drop_names(new, owner)
