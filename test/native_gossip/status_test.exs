@@ -178,6 +178,7 @@ defmodule NativeGossip.StatusTest do
   describe "a peer" do
     test "says where it was heard from, by which secret, what was lost, and how its clock is",
          %{port: port} = context do
+      began = now()
       strategy = start(port)
       ahead = now() + 5_000
       packets = for seq <- [1, 2, 3, 5], do: signed(seq: seq, stamp: ahead)
@@ -189,7 +190,8 @@ defmodule NativeGossip.StatusTest do
       assert peer.interface == Loopback.reported()
       assert %{heartbeat_form: :sealed, secret: 1, received: 4, missing: 1, cause: nil} = peer
       assert_in_delta peer.loss, 20.0, 0.01
-      assert peer.heard_ms in 0..5_000 and peer.clock_ms in 1_000..5_000
+      assert peer.heard_ms in 0..5_000
+      assert peer.clock_ms in (ahead - now())..(ahead - began)
 
       assert inspect(peer) == "#NativeGossip.Peer<#{peer}>"
       assert inspect(%{peer | hidden: true}) =~ ~s("#{@friend}" connected, hidden, heard)

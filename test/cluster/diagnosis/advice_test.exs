@@ -4,7 +4,7 @@ defmodule NativeGossip.Cluster.Diagnosis.AdviceTest do
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
   alias NativeGossip.Dev.Network.Filter
-  alias NativeGossip.Test.Load
+  alias NativeGossip.Test.{Load, Topology}
 
   @group [multicast_addr: "ff02::4747"]
 
@@ -87,6 +87,11 @@ defmodule NativeGossip.Cluster.Diagnosis.AdviceTest do
     for beam <- [one, other],
         do:
           Await.until("it is connected", fn -> "#{Lan.lines(beam)}" end, &(&1 =~ "connected to"))
+
+    # It notes the address after that line.
+    [lan: strategy] = Beam.call(one, NativeGossip, :topologies, [])
+    reporter = Beam.call(one, Topology, :part, [strategy, NativeGossip.Topology.Reporter])
+    _state = Beam.call(one, :sys, :get_state, [reporter, :infinity])
 
     Namespace.ip(here.enter, ["address flush dev eth1"])
 

@@ -24,11 +24,12 @@ defmodule NativeGossip.Cluster.Discovery.DeadSeedsTest do
     assert warning =~ ~r/can't reach 2[45]. of 252 seeds, including 10.77.0./
 
     sent = fn -> Lan.counters(sender).sent end
-    before = {sent.(), heard(seed), heard(member)}
-    Await.until("50 more heartbeats are sent", sent, &(&1 >= elem(before, 0) + 50))
+    [by_seed, by_member] = Enum.map([seed, member], &heard/1)
+    before = sent.()
+    Await.until("50 more heartbeats are sent", sent, &(&1 >= before + 50))
     # It takes turns with the dead ones that the kernel hasn't reported yet.
-    assert heard(seed) - elem(before, 1) >= 30
-    assert heard(member) - elem(before, 2) >= 45
+    assert heard(seed) - by_seed >= 30
+    assert heard(member) - by_member >= 45
     assert warnings.() == [warning]
   end
 
