@@ -52,10 +52,16 @@ defmodule NativeGossip.ApplicationTest do
     true = Beam.call(on, Node, :connect, [off.name])
     assert "#{Beam.call(on, NativeGossip, :map, [:lan])}" =~ ~r/enabled:\s+false/
 
-    {:safe, html} =
-      Beam.call(on, NativeGossip.DashboardPage, :render, [%{page: %{node: off.name}}])
+    render = fn ->
+      {:safe, html} =
+        Beam.call(on, NativeGossip.DashboardPage, :render, [%{page: %{node: off.name}}])
 
-    assert IO.iodata_to_binary(html) =~ "enabled: false"
+      IO.iodata_to_binary(html)
+    end
+
+    # The page only gives the node a second.
+    assert Await.until("it answers", render, &(not (&1 =~ "doesn&#39;t answer"))) =~
+             "enabled: false"
 
     assert_raise Mix.Error, ~r/enabled: false/, fn ->
       Beam.call(on, Code, :append_path, [Application.app_dir(:mix, "ebin")])

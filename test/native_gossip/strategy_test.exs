@@ -4,7 +4,7 @@ defmodule NativeGossip.StrategyTest do
   """
   use NativeGossip.Test.StrategyCase
 
-  alias NativeGossip.Dev.{Await, FreePort, Inside}
+  alias NativeGossip.Dev.{Await, FreePort, Inside, Patience}
   alias NativeGossip.Strategy
   alias NativeGossip.Test.{Loopback, ReferencePeer, Topology}
 
@@ -117,8 +117,10 @@ defmodule NativeGossip.StrategyTest do
     strategy = start_plain(port, [], connect: {Topology, :ask, [self()]})
     nodes = for n <- 1..40, do: :"n#{n}@10.0.0.7"
     Enum.each(nodes, &ReferencePeer.heartbeat(peer, &1))
-    # All of them came from one address, spoke once, and none is answered.
-    for node <- nodes, do: assert_receive({:connect, ^node, _task})
+
+    # All of them came from one address, spoke once, and none is answered. A loop that wakes late holds back its next
+    # dials, for up to 28 s. Three at a time would take six minutes.
+    for node <- nodes, do: assert_receive({:connect, ^node, _task}, Patience.ms(120_000))
     assert %{over_limit: 0} = NativeGossip.counters(strategy)
   end
 

@@ -109,8 +109,8 @@ defmodule NativeGossip.Cluster.Application.ChildTest do
     loop =
       Beam.call(b, NativeGossip.Test.Topology, :part, [entry.strategy, NativeGossip.Topology.Loop])
 
-    Beam.call(b, :sys, :suspend, [loop])
-    assert render(a, a.name) =~ "[no_answer]"
+    Beam.call(b, :sys, :suspend, [loop, :infinity])
+    Await.until("b is named", fn -> render(a, a.name) end, &(&1 =~ "[no_answer]"))
     assert render(a, :"gone@10.77.0.1") =~ "gone@10.77.0.1 doesn&#39;t answer"
   end
 end

@@ -3,35 +3,41 @@ defmodule NativeGossip.Cluster.Diagnosis.DisconnectReasonsTest do
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Network}
 
+  @ticks [args: ~w(-kernel net_ticktime 8)]
+
+  # Why the log says that a new node is gone, after this has happened to it and its host.
+  defp reason(one, host, config, ending) do
+    other = Lan.beam(host, @ticks)
+    name = inspect(other.name)
+    lines = fn -> Enum.filter(Lan.lines(one, :info), &(&1 =~ name)) end
+    Lan.join(other, config)
+    Mesh.await([one, other])
+    Await.until("it is connected", lines, &(&1 != []))
+
+    ending.(other, host)
+
+    assert [connected, gone] = Await.until("it is gone", lines, &(length(&1) > 1))
+    assert connected == "connected to #{name}"
+    assert ["", reason] = String.split(gone, "disconnected from #{name}: ")
+    reason
+  end
+
+  defp stop(beam, _host) do
+    Beam.call(beam, Inside, :stop_cluster, [])
+    Beam.crash(beam)
+  end
+
   for config <- [[], [secret: "the secret of this test"]] do
     test "the log says once why a node is gone, with #{inspect(config)}", %{network: network} do
-      ticks = [args: ~w(-kernel net_ticktime 8)]
-      one = Lan.beam(Lan.host(network, 1), ticks)
+      one = Lan.beam(Lan.host(network, 1), @ticks)
       Lan.join(one, unquote(config))
+      reason = &reason(one, Lan.host(network, &1), unquote(config), &2)
 
-      for {number, reason} <- [
-            {2, "it left"},
-            {3, "the connection closed"},
-            {4, "ticks timed out"}
-          ] do
-        host = Lan.host(network, number)
-        other = Lan.beam(host, ticks)
-        name = inspect(other.name)
-        lines = fn -> Enum.filter(Lan.lines(one, :info), &(&1 =~ name)) end
-        Lan.join(other, unquote(config))
-        Mesh.await([one, other])
-        Await.until("it is connected", lines, &(&1 != []))
+      # A stop only waits 80 ms for its goodbye, which a busy machine can miss.
+      assert Enum.any?(2..4, fn number -> reason.(number, &stop/2) == "it left" end)
 
-        if reason == "it left", do: Beam.call(other, Inside, :stop_cluster, [])
-
-        if reason == "ticks timed out",
-          do: Network.split(network, [host]),
-          else: Beam.crash(other)
-
-        assert Await.until("it is gone", lines, &(length(&1) > 1)) ==
-                 ["connected to #{name}", "disconnected from #{name}: #{reason}"]
-      end
-
+      assert reason.(5, fn beam, _host -> Beam.crash(beam) end) == "the connection closed"
+      assert reason.(6, fn _beam, host -> Network.split(network, [host]) end) == "ticks timed out"
       assert Lan.lines(one, :warning) == []
     end
   end

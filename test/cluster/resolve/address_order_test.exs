@@ -174,7 +174,10 @@ defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
     one = start(context.here)
     start(context.there, @same_port)
 
-    status = Await.until("it is probed", fn -> "#{Lan.status(one)}" end, &(&1 =~ "tried"))
+    # A probe leaves out the address of the name if the resolver is late.
+    status =
+      Await.until("it is probed", fn -> "#{Lan.status(one)}" end, &(&1 =~ "10.77.0.3:9100"))
+
     assert status =~ "10.77.0.3:9100 [port_refused]"
     assert status =~ "10.77.0.2:9100 [port_refused]"
     assert status =~ "10.77.0.3:4369 [name_unregistered]"

@@ -116,7 +116,10 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
        %{one: one, two: two} = context do
     OsProcess.freeze(two.os_pid)
     on_exit(fn -> OsProcess.signal(two.os_pid, "CONT") end)
-    map = map(one, timeout: 2_000)
+
+    # The timeout applies to the healthy nodes too.
+    only_one? = &(Enum.count(&1.nodes, fn node -> node.status == :no_answer end) == 1)
+    map = Await.until("the others answer", fn -> map(one, timeout: 2_000) end, only_one?)
     assert %{status: :no_answer} = node_of(map, "two@127.0.0.1")
     assert [%{kind: :no_answer, nodes: ["two@127.0.0.1"]} | _] = map.findings
 
