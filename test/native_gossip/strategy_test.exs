@@ -4,7 +4,7 @@ defmodule NativeGossip.StrategyTest do
   """
   use NativeGossip.Test.StrategyCase
 
-  alias NativeGossip.Dev.{Await, FreePort, Inside, Patience}
+  alias NativeGossip.Dev.{Await, FreePort, Inside}
   alias NativeGossip.Strategy
   alias NativeGossip.Test.{Loopback, ReferencePeer, Topology}
 
@@ -120,7 +120,7 @@ defmodule NativeGossip.StrategyTest do
 
     # All of them came from one address, spoke once, and none is answered. A loop that wakes late holds back its next
     # dials, for up to 28 s. Three at a time would take six minutes.
-    for node <- nodes, do: assert_receive({:connect, ^node, _task}, Patience.ms(120_000))
+    for node <- nodes, do: assert_receive({:connect, ^node, _task}, 300_000)
     assert %{over_limit: 0} = NativeGossip.counters(strategy)
   end
 

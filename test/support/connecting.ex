@@ -29,15 +29,15 @@ defmodule NativeGossip.Test.Connecting do
   def await_cause(beam, other, cause),
     do: Await.until("the cause is #{cause}", fn -> probe(beam, other) end, &(&1 == cause))
 
-  @doc "The same, with an attempt before each probe. On a busy machine, the observer of an attempt may come too late."
+  @doc "The same, after up to three attempts. On a busy machine, the observer of one may come too late."
   @spec fail_until(Beam.t(), Beam.t(), atom) :: atom
   def fail_until(beam, other, cause) do
-    attempt = fn ->
+    known? = fn _attempt ->
       _error = fail(beam, other)
-      probe(beam, other)
+      probe(beam, other) == cause
     end
 
-    Await.until("the cause is #{cause}", attempt, &(&1 == cause))
+    if Enum.any?(1..3, known?), do: cause, else: await_cause(beam, other, cause)
   end
 
   defp probe(beam, other), do: Beam.call(beam, Probe, :run, [other.name]).cause

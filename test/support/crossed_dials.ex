@@ -9,9 +9,9 @@ defmodule NativeGossip.Test.CrossedDials do
   alias NativeGossip.Dev.{Await, Beam}
   alias NativeGossip.Test.Global
 
-  @doc "What the nodes have to be started with."
+  @doc "What the nodes have to be started with. A dial that is held must not time out."
   @spec flags() :: [String.t(), ...]
-  def flags, do: ["-epmd_module", Atom.to_string(__MODULE__)]
+  def flags, do: ["-epmd_module", Atom.to_string(__MODULE__) | ~w(-kernel net_setuptime 60)]
 
   @doc "Returns once the first two nodes are connected."
   @spec introduce(slow :: Beam.t(), refused :: Beam.t(), third :: Beam.t()) :: :ok
