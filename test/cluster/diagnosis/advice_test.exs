@@ -88,7 +88,7 @@ defmodule NativeGossip.Cluster.Diagnosis.AdviceTest do
         do:
           Await.until("it is connected", fn -> "#{Lan.lines(beam)}" end, &(&1 =~ "connected to"))
 
-    # It notes the address after that line.
+    # The reporter logs the connection before it notes the address, so wait until it is done.
     [lan: strategy] = Beam.call(one, NativeGossip, :topologies, [])
     reporter = Beam.call(one, Topology, :part, [strategy, NativeGossip.Topology.Reporter])
     _state = Beam.call(one, :sys, :get_state, [reporter, :infinity])

@@ -5,7 +5,7 @@ defmodule NativeGossip.Cluster.Diagnosis.DisconnectReasonsTest do
 
   @ticks [args: ~w(-kernel net_ticktime 8)]
 
-  # Why the log says that a new node is gone, after this has happened to it and its host.
+  # Connects a new node, ends it with `ending`, and returns the reason that the log gives.
   defp reason(one, host, config, ending) do
     other = Lan.beam(host, @ticks)
     name = inspect(other.name)

@@ -25,7 +25,7 @@ defmodule NativeGossip.Repair.SettledTest.Case do
     Global.await_sync([owner, third])
     :yes = Global.register(owner, :singleton)
 
-    # A release does this at boot. On a busy machine, it would use up the half second of a first check.
+    # A check has half a second to find frozen peers. On a busy machine, loading these modules could use that up.
     modules = [NameExchange, Otp, Otp.Global, Task.Supervised]
     :ok = Beam.call(new, :code, :ensure_modules_loaded, [modules])
 
