@@ -294,6 +294,20 @@ defmodule NativeGossip.Otp do
     end)
   end
 
+  @doc "The options with which `:inet_res` only asks the first of several name servers."
+  @spec first_name_server() :: [{:nameservers | :alt_nameservers, list}]
+  def first_name_server do
+    or_else([], fn ->
+      case :inet_db.res_option(:nameservers) do
+        [first, _second | _] ->
+          [nameservers: [first], alt_nameservers: :inet_db.res_option(:alt_nameservers)]
+
+        _one_or_none ->
+          []
+      end
+    end)
+  end
+
   @doc "The addresses of a name in /etc/hosts. This asks no name server."
   @spec in_hosts_file(String.t(), :inet | :inet6) :: [:inet.ip_address()]
   def in_hosts_file(name, family) do

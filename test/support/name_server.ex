@@ -11,11 +11,19 @@ defmodule NativeGossip.Test.NameServer do
   @spec start(Host.t(), folder :: Path.t(), zone) :: {Beam.t(), Host.t()}
   def start(host, folder, zone) do
     server = Lan.beam(host, name: nil, applications: [])
-    :ok = Beam.call(server, __MODULE__, :listen, [zone])
+    :ok = Beam.call(server, __MODULE__, :listen, [zone, {127, 0, 0, 1}])
 
     file = Path.join(folder, "resolv.conf")
     File.write!(file, "nameserver 127.0.0.1\nsearch test\n")
     {server, Host.with_file(host, file, "/etc/resolv.conf")}
+  end
+
+  @doc "Starts a further server, at 127.0.0.2, that knows no name. Returns that address."
+  @spec start_empty(Host.t()) :: String.t()
+  def start_empty(host) do
+    server = Lan.beam(host, name: nil, applications: [])
+    :ok = Beam.call(server, __MODULE__, :listen, [%{}, {127, 0, 0, 2}])
+    "127.0.0.2"
   end
 
   @spec put(Beam.t(), zone) :: :ok
@@ -27,17 +35,17 @@ defmodule NativeGossip.Test.NameServer do
     do: for({query} <- Beam.call(server, :ets, :tab2list, [__MODULE__]), do: query)
 
   @doc false
-  @spec listen(zone) :: :ok
-  def listen(zone) do
+  @spec listen(zone, :inet.ip4_address()) :: :ok
+  def listen(zone, address) do
     :persistent_term.put(__MODULE__, zone)
-    :proc_lib.start(__MODULE__, :init, [])
+    :proc_lib.start(__MODULE__, :init, [address])
   end
 
   @doc false
-  @spec init() :: no_return
-  def init do
+  @spec init(:inet.ip4_address()) :: no_return
+  def init(address) do
     __MODULE__ = :ets.new(__MODULE__, [:named_table, :public])
-    options = [:binary, ip: {127, 0, 0, 1}, active: false]
+    options = [:binary, ip: address, active: false]
     {:ok, udp} = :gen_udp.open(53, [recbuf: 1_000_000] ++ options)
     {:ok, tcp} = :gen_tcp.listen(53, [packet: 2] ++ options)
     _pid = spawn_link(__MODULE__, :serve_tcp, [tcp])

@@ -70,8 +70,8 @@ defmodule NativeGossip.Topology.Dns do
 
   # This is the order of `:inet_res`. Its own search reads a cache, which may only have a part of a name's records.
   defp candidates(name) do
-    searched =
-      for domain <- Otp.search_domains(), do: ~c"#{name}.#{String.trim("#{domain}", ".")}."
+    domains = Enum.map(Otp.search_domains(), &String.trim("#{&1}", "."))
+    searched = for domain <- domains, domain != "", do: ~c"#{name}.#{domain}."
 
     cond do
       String.ends_with?(name, ".") -> [~c"#{name}"]
@@ -81,11 +81,11 @@ defmodule NativeGossip.Topology.Dns do
   end
 
   # OTP 28.4.2 began to take a truncated answer for an error, and seven long names are enough for one. Later patches fix that
-  # (erlang/otp#11247), but those in between never ask again over TCP. A query over TCP waits five times its `timeout`.
+  # (erlang/otp#11247), but those in between never ask again over TCP. They ask the next server, which may not know the
+  # zone, so TCP comes before that. A query over TCP waits five times its `timeout`.
   defp srv_records(name) do
-    queries =
-      for options <- [[], [usevc: true, timeout: 100]], do: fn -> ask(name, :srv, options) end
-
+    ways = [Otp.first_name_server(), [usevc: true, timeout: 100], []]
+    queries = for options <- Enum.uniq(ways), do: fn -> ask(name, :srv, options) end
     Deadline.first(queries, @head_start, @query_ms)
   end
 

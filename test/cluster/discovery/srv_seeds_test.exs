@@ -132,17 +132,44 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
     Await.until("it says so", fn -> "#{Lan.status(beam)}" end, &(&1 =~ "the other IP family"))
   end
 
-  for second <- ["is silent", "refuses"] do
+  test "a target of one label needs no search domain", %{hosts: [host | _], tmp_dir: folder} do
+    zone = Map.put(service("app", ["garage"]), {"garage", :a}, [{10, 77, 0, 2}])
+    {_server, host} = NameServer.start(host, folder, zone)
+
+    for search <- ["", "search .\n"] do
+      File.write!("#{folder}/resolv.conf", "nameserver 127.0.0.1\n#{search}")
+      beam = Lan.child(Lan.room(host), seeds: "app")
+      await_addresses(beam, [[2]])
+      Beam.stop(beam)
+    end
+  end
+
+  test "the second name server is asked if the first refuses, even without TCP", context do
+    [host | _] = context.hosts
+    Filter.guard_port(host, 53, "drop")
+    {_server, host} = NameServer.start(host, context.tmp_dir, service("app.test", ["two.test"]))
+    File.write!("#{context.tmp_dir}/resolv.conf", "nameserver 127.0.0.2\nnameserver 127.0.0.1\n")
+    await_addresses(Lan.child(Lan.room(host), seeds: "app.test"), [[2]])
+  end
+
+  defp other_server("knows no name", [host | _]), do: NameServer.start_empty(host)
+  defp other_server("refuses", [_host, other | _]), do: other.address
+
+  defp other_server("is silent", [_host, other | _]) do
+    Filter.drop_udp(other, :input, 53)
+    other.address
+  end
+
+  for second <- ["is silent", "refuses", "knows no name"] do
     test "more records than fit into a packet are found, up to 256 addresses, if a second name server #{second}",
          context do
       tasks = for n <- 1..40, do: {"task#{n}.test", for(m <- 1..7, do: {10, 77, n, m})}
       zone = service("app.test", Enum.map(tasks, &elem(&1, 0)))
       zone = Enum.into(tasks, zone, fn {name, addresses} -> {{name, :a}, addresses} end)
 
-      [host, dead | _] = context.hosts
-      if unquote(second == "is silent"), do: Filter.drop_udp(dead, :input, 53)
-      {_server, host} = NameServer.start(host, context.tmp_dir, zone)
-      File.write!("#{context.tmp_dir}/resolv.conf", "nameserver #{dead.address}\n", [:append])
+      {_server, host} = NameServer.start(hd(context.hosts), context.tmp_dir, zone)
+      second = other_server(unquote(second), context.hosts)
+      File.write!("#{context.tmp_dir}/resolv.conf", "nameserver #{second}\n", [:append])
 
       beam = Lan.child(Lan.room(host), seeds: "app")
       Await.until("it warns", fn -> Lan.warnings(beam) end, &(:seeds_cut in &1))
