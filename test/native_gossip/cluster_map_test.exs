@@ -59,6 +59,24 @@ defmodule NativeGossip.ClusterMapTest do
     assert found([answer(@a, [@b]), b]) == [not_asked: [@c]]
   end
 
+  test "a connection that neither node reports is unknown in every view" do
+    unreadable = &%{reply(&1, :answered) | answer: :nonsense}
+
+    for other <- [&reply(&1, :stock_or_none), &reply(&1, :no_answer), unreadable] do
+      map = map([answer(@a, [@b, @c]), other.(@b), other.(@c)])
+      assert "#{map}" =~ ~r/^#{@a} +all .*\n#{@b} +unknown +unknown/m
+      assert ClusterMap.html(map) =~ ~r/<title>unknown<.*Grey links are unknown/
+      refute ClusterMap.html(map) =~ "not connected"
+      assert Enum.map(ClusterMap.to_map(map).nodes, & &1.connected) == [[@b, @c], nil, nil]
+    end
+  end
+
+  test "one end is enough to know a connection" do
+    map = map([answer(@a, [@b, @c]), answer(@b, [@a]), reply(@c, :stock_or_none)])
+    assert "#{map}" =~ ~r/^#{@c} +all but #{@b} /m
+    refute ClusterMap.html(map) =~ "Grey links"
+  end
+
   test "a finding that several nodes report appears once" do
     cookie = [findings: [record(code: "cookie", nodes: [@c], seen: "seen", fix: "Fix")]]
     map = map([answer(@a, [@b], cookie), answer(@b, [@a], cookie)])

@@ -9,10 +9,11 @@ defmodule NativeGossip.ClusterMap.Edges do
   @type t :: %{
           from: String.t(),
           to: String.t(),
-          state: :healthy | :not_connected | :no_answer | :one_way | :not_heard | :lossy
+          state:
+            :healthy | :unknown | :not_connected | :no_answer | :one_way | :not_heard | :lossy
         }
 
-  @doc "Leaves out nodes that are gone, and pairs about which neither node said anything."
+  @doc "Leaves out nodes that are gone. A link is `:unknown` if neither node reported its connections."
   @spec between(ClusterMap.t(), [ClusterMap.node_map()]) :: [t]
   def between(map, nodes) do
     present = Enum.filter(nodes, &(&1.lost_ms == nil))
@@ -23,13 +24,14 @@ defmodule NativeGossip.ClusterMap.Edges do
     frozen = for %{status: :no_answer, name: name} <- present, do: name
     losses = Enum.filter(map.findings, &(&1.code == :lossy))
 
-    for {{a, b}, pair} <- pairs, a < b and pair.connected != nil do
+    for {{a, b}, pair} <- pairs, a < b do
       edge(pair, pairs[{b, a}], frozen, losses)
     end
   end
 
   defp edge(%{from: a, to: b} = pair, opposite, frozen, losses) do
     cond do
+      pair.connected == nil -> %{from: a, to: b, state: :unknown}
       not pair.connected -> %{from: a, to: b, state: :not_connected}
       a in frozen or b in frozen -> %{from: a, to: b, state: :no_answer}
       pair.hearing == :deaf and opposite.hearing == :heard -> %{from: a, to: b, state: :one_way}

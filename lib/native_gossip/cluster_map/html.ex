@@ -80,8 +80,15 @@ defmodule NativeGossip.ClusterMap.Html do
 
     [
       Enum.map(troubled, &tag(:p, tag(:strong, "#{&1.label} #{&1.remark}"))),
-      tag(:div, [class: "row"], Enum.map(others, &tag(:div, [class: "col-sm-6"], &1.label)))
+      tag(:div, [class: "row"], Enum.map(others, &tag(:div, [class: "col-sm-6"], &1.label))),
+      unknown_links(nodes)
     ]
+  end
+
+  defp unknown_links(nodes) do
+    if Enum.count(nodes, &(&1.connected == nil and &1.lost_ms == nil)) >= 2,
+      do: tag(:p, "Grey links are unknown, because neither node reported its connections."),
+      else: []
   end
 
   defp peers(%{hears: nil}), do: []

@@ -52,7 +52,7 @@ defmodule NativeGossip.ClusterMap.Nodes do
 
     cond do
       answer.failure != nil ->
-        %{node | status: :failed, reason: answer.failure}
+        %{node | status: :failed, reason: answer.failure, connected: nil}
 
       answer.disabled ->
         %{node | status: :no_topology, reason: Enabled.explanation()}

@@ -1,6 +1,6 @@
 defmodule NativeGossip.ClusterMap.Picture do
   @moduledoc false
-  # A map as an SVG: numbered nodes on a ring, healthy links faint, and all others bold. Names would be too small on a
+  # A map as an SVG: numbered nodes on a ring, healthy and unknown links faint, and all others bold. Names would be too small on a
   # phone, so they stand in a list beside it.
 
   import NativeGossip.Output.Html
@@ -28,7 +28,8 @@ defmodule NativeGossip.ClusterMap.Picture do
     count = length(nodes)
     radius = max(140, 5 * count)
     points = ring(nodes, radius)
-    {healthy, faulty} = map |> Edges.between(nodes) |> Enum.split_with(&(&1.state == :healthy))
+    {healthy, others} = map |> Edges.between(nodes) |> Enum.split_with(&(&1.state == :healthy))
+    {unknown, faulty} = Enum.split_with(others, &(&1.state == :unknown))
     labelled? = length(faulty) <= @max_labels
 
     dots =
@@ -45,7 +46,8 @@ defmodule NativeGossip.ClusterMap.Picture do
     ]
 
     tag(:svg, attributes, [
-      healthy_edges(healthy, points),
+      faint_edges(healthy, :healthy, points),
+      faint_edges(unknown, :unknown, points),
       Enum.map(faulty, &faulty_edge(&1, points, labelled?)),
       dots
     ])
@@ -69,10 +71,12 @@ defmodule NativeGossip.ClusterMap.Picture do
   end
 
   # One path for all of them: 200 nodes have 20,000 edges.
-  defp healthy_edges(edges, points) do
+  defp faint_edges([], _state, _points), do: []
+
+  defp faint_edges(edges, state, points) do
     path = Enum.map(edges, &line(points[&1.from], points[&1.to]))
     width = min(2, 4 / map_size(points))
-    tag(:path, [d: path, stroke: @colours[:healthy], "stroke-width": width], [])
+    tag(:path, [d: path, stroke: @colours[state], "stroke-width": width], tag(:title, state))
   end
 
   defp faulty_edge(edge, points, labelled?) do

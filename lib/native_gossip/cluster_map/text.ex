@@ -31,7 +31,7 @@ defmodule NativeGossip.ClusterMap.Text do
 
     [
       name(node.name),
-      share(others, &(&1.connected == true)),
+      connected(others),
       heard(node, others),
       interfaces(links),
       worst_loss(links),
@@ -40,6 +40,10 @@ defmodule NativeGossip.ClusterMap.Text do
   end
 
   defp name(name), do: String.slice(printable(name), 0, @longest_name)
+
+  defp connected(pairs) do
+    if Enum.any?(pairs, &(&1.connected == nil)), do: "unknown", else: share(pairs, & &1.connected)
+  end
 
   defp heard(%{hears: nil}, _pairs), do: "unknown"
   defp heard(_node, pairs), do: share(pairs, &(&1.hearing == :heard))
