@@ -104,7 +104,7 @@ defmodule NativeGossip.FindingTest do
   test "all nodes report a pair in the same words, so that the map has it once" do
     finding = &Probe.finding(result(:kept_apart, pair: [:a@h, :b@h], unheard: &1))
     assert [merged] = Reports.merge([{"a@h", finding.([:b@h])}, {"c@h", finding.([])}])
-    assert merged.fix =~ "--hidden"
+    assert merged.fix =~ ~r/--hidden.*DNS/
   end
 
   test "if connections keep ending, a restart is named before the network" do

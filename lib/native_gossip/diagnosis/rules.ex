@@ -4,7 +4,7 @@ defmodule NativeGossip.Diagnosis.Rules do
   # which peers have a problem.
 
   alias NativeGossip.{Finding, Otp, Probe, Status}
-  alias NativeGossip.Diagnosis.{Causes, EventRules, Evidence, Table, Thresholds, Witness}
+  alias NativeGossip.Diagnosis.{Causes, EventRules, Evidence, Table, Thresholds}
   alias NativeGossip.Options.Address
   alias NativeGossip.Topology.{Event, Setup, Solitude}
 
@@ -25,10 +25,6 @@ defmodule NativeGossip.Diagnosis.Rules do
           setup: Setup.t(),
           alone?: boolean
         }
-
-  # While one pair can't connect, `global` cuts connections more often than this. So after this long without a cut, the
-  # problem is over.
-  @between_cuts_ms 15_000
 
   # The most findings about hidden nodes. The core has the same limit for each of its problems.
   @max_hidden 32
@@ -123,19 +119,11 @@ defmodule NativeGossip.Diagnosis.Rules do
   defp hidden_names(peers),
     do: if(Otp.hidden?(), do: ["#{node()}"], else: Enum.take(peers, @max_hidden))
 
-  @doc "The finding of a probe, unless it is over or only follows from another one."
+  @doc "The finding of a probe, unless it only follows from another one."
   @spec of_probe(Probe.Result.t(), failing :: map, Setup.t()) :: [Finding.t()]
   def of_probe(result, failing, setup) do
-    if over?(result) or side_effect?(result, failing),
-      do: [],
-      else: [Probe.finding(result, setup)]
+    if side_effect?(result, failing), do: [], else: [Probe.finding(result, setup)]
   end
-
-  defp over?(%{cause: :kept_apart, node: node}) do
-    node in Node.list(:connected) and Witness.pair_apart(node, @between_cuts_ms) == nil
-  end
-
-  defp over?(_result), do: false
 
   @doc "Whether `global` only closes this connection because we can't reach another node."
   @spec side_effect?(Probe.Result.t(), failing :: map) :: boolean

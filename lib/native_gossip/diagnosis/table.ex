@@ -144,13 +144,13 @@ defmodule NativeGossip.Diagnosis.Table do
     {:old_release, :warning, "its Erlang/OTP release is too old for this node",
      "Upgrade it: OTP 26 and later only connect to OTP 24 and later"},
     {:not_allowed, :warning, "it refuses this node",
-     "If it already calls :net_kernel.allow/1, add this node there: a first call would shut out all others. " <>
-       "Otherwise this node's OTP is too old for it"},
+     "If it belongs to this cluster and already calls :net_kernel.allow/1, add this node there: a first call would shut out all others. " <>
+       "Without such a call, this node's OTP is too old. #{keep_apart()}"},
     {:cookie, :warning, "the nodes have different cookies",
-     "Give both nodes the same cookie, in which quotes and whitespace count. #{left_out()}"},
+     "Give both nodes the same cookie only if they belong to one cluster (quotes and whitespace count). #{left_out()}. #{keep_apart()}"},
     {:kept_apart, :warning,
      "`global` cuts connections because of {pair}: one of them keeps restarting, or they can't reach each other",
-     "Read the status of both, and check whether one of them crashes. If one is a console or a tool, start it with --hidden"},
+     "Read the status of both, and check whether one of them crashes. If one is a console or a tool, start it with --hidden, or make all host names resolve, as by DNS"},
     {:disconnected, :warning,
      "this node keeps closing the connection, and `global` logged no reason",
      "Look for calls to Node.disconnect/1, for example in another libcluster strategy"},

@@ -132,7 +132,7 @@ defmodule NativeGossip.Cluster.Diagnosis.SameFindingEverywhereTest.Timeouts do
     Mesh.await(beams)
 
     Await.until("all are clean", fn -> Enum.flat_map(beams, codes) end, &(&1 == []),
-      within: 30_000
+      within: 90_000
     )
   end
 end

@@ -173,13 +173,22 @@ fn a_node_that_was_frozen_blames_no_clock() {
 }
 
 #[test]
-fn connections_that_kept_ending_are_no_problem_once_one_is_stable() {
+fn connections_that_keep_ending_are_a_problem_without_a_gap_and_for_less_than_a_minute_more() {
     let mut cluster = pair();
-    for _ in 0..4 {
+    for _ in 0..3 {
         cluster.pass(secs(14));
         cluster.report(0, 1, Report::Down);
     }
-    cluster.pass(secs(5));
-    assert_eq!(problems(&cluster), ["unstable"]);
-    cluster.wait_for("it is over", secs(15), |cluster| problems(cluster).is_empty());
+    for gap in [1, 1, 12, 3, 30, 2, 40, 8] {
+        cluster.wait_for("they connect", secs(10), Cluster::is_full_mesh);
+        for _ in 0..gap {
+            cluster.pass(secs(1));
+            assert_eq!(problems(&cluster), ["unstable"], "in a gap of {gap} s");
+        }
+        cluster.report(0, 1, Report::Down);
+        assert_eq!(problems(&cluster), ["unstable"], "after a gap of {gap} s");
+    }
+    cluster.wait_for("it is over", secs(60), |cluster| problems(cluster).is_empty());
+    cluster.report(0, 1, Report::Down);
+    assert!(problems(&cluster).is_empty(), "a single loss is no problem");
 }

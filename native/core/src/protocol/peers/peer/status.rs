@@ -33,7 +33,7 @@ impl Peer {
         }
         // Only signed heartbeats say anything about the link.
         if !self.form.is_signed() {
-            return self.connection_problem(now).into_iter().collect();
+            return self.reported_problem(now).into_iter().collect();
         }
         let mut problems = Vec::new();
         if self.overlap.is_problem(now, silence) {
@@ -45,8 +45,16 @@ impl Peer {
         if self.link.is_lossy(now, silence.silent) {
             problems.push((Problem::Lossy, now));
         }
-        problems.extend(self.connection_problem(now));
+        problems.extend(self.reported_problem(now));
         problems
+    }
+
+    /// The problem of its connection. One that keeps ending is also reported between its losses.
+    fn reported_problem(&self, now: Time) -> Option<(Problem, Time)> {
+        match (self.connection_problem(now), self.connection.failures().unstable_since(now)) {
+            (None | Some((Problem::Unstable, _)), Some(since)) => Some((Problem::Unstable, since)),
+            (problem, _) => problem,
+        }
     }
 
     pub(crate) fn public_state(&self, now: Time) -> PeerState {
