@@ -3,6 +3,7 @@ defmodule NativeGossip.Application do
   use Application
 
   alias NativeGossip.Telemetry
+  alias NativeGossip.Diagnosis.{HeldStart, Witness}
   alias NativeGossip.Repair.{GlobalGuard, Settled}
   alias NativeGossip.Topology.LogFilter
 
@@ -12,8 +13,9 @@ defmodule NativeGossip.Application do
     _ = :code.ensure_modules_loaded([Node, MapSet, Enumerable.MapSet])
     :ok = Telemetry.attach_log()
     _ = LogFilter.add()
+    _table = HeldStart.new()
 
-    Supervisor.start_link([NativeGossip.Diagnosis.Witness, GlobalGuard, Settled],
+    Supervisor.start_link([Witness, GlobalGuard, Settled],
       strategy: :one_for_one,
       name: __MODULE__
     )

@@ -53,8 +53,9 @@ defmodule NativeGossip.Finding do
           facts: map
         }
 
-  # The order of the table, except that `alone` comes last: it may be the effect of any other finding.
-  @order ((Table.codes(:all) -- [:alone]) ++ [:alone]) |> Enum.with_index() |> Map.new()
+  # The order of the table, except for those that may be the effect of any other finding.
+  @last [:alone, :start_held]
+  @order ((Table.codes(:all) -- @last) ++ @last) |> Enum.with_index() |> Map.new()
 
   @doc false
   @spec new(code :: atom, facts :: Enumerable.t(), Setup.t()) :: t

@@ -160,7 +160,7 @@ defmodule NativeGossip.Telemetry do
 
   @doc """
   Stops logging events, for example to log them with your own handler and `NativeGossip.Events`. `NativeGossip.Await` still
-  logs why it fails a start.
+  logs why it holds up or fails a start.
   """
   @spec detach_log() :: :ok
   def detach_log do

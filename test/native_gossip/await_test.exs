@@ -48,6 +48,30 @@ defmodule NativeGossip.AwaitTest do
 
     assert {:error, {:cluster_incomplete, %{connected: [_]}}} =
              Beam.call(a, Await, :start_link, [[nodes: 2, timeout: 0, on_timeout: :fail]])
+
+    assert_held_start_is_shown(a, b)
+  end
+
+  # The call of `await/2` begins first, so it would have its finding by then.
+  defp assert_held_start_is_shown(waiting, other) do
+    options = [nodes: 2, timeout: 600_000]
+    Beam.call(other, :erlang, :spawn, [NativeGossip, :await, [:lan, options]])
+    start = Beam.call(waiting, :erlang, :spawn, [Await, :start_link, [options]])
+
+    NativeGossip.Dev.Await.until(
+      "it warns",
+      fn -> Lan.warnings(waiting) end,
+      &(:start_held in &1)
+    )
+
+    map = Beam.call(other, NativeGossip, :map, [:lan])
+    assert [%{code: :start_held, faulty: ["a@127.0.0.1"], sentence: sentence}] = map.findings
+    assert sentence =~ "waits for 2 other nodes, and has 1 other node"
+    assert Enum.filter(Lan.lines(waiting, :info), &(&1 =~ "start_held")) == [sentence]
+    assert :start_held in Enum.map(Lan.doctor(waiting).findings, & &1.code)
+
+    Beam.call(waiting, Process, :exit, [start, :kill])
+    assert Lan.warnings(waiting) == []
   end
 
   test "it waits until global has the names of the connected nodes" do

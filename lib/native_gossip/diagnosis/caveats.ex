@@ -20,6 +20,16 @@ defmodule NativeGossip.Diagnosis.Caveats do
   @spec left_out() :: String.t()
   def left_out, do: "Only change the node that is left out"
 
+  @doc "Two clusters on one port may only be kept apart by a mismatch, so making their nodes agree would merge them."
+  @spec keep_apart() :: String.t()
+  def keep_apart,
+    do:
+      ~S|To keep two clusters apart, give each its own port (see "Changing a running cluster" in the manual)|
+
+  @spec counts_others() :: String.t()
+  def counts_others,
+    do: "Await's option nodes counts the other nodes, so it is 2 at most in a cluster of three"
+
   @doc "Heartbeats and epmd name the port that a node has inside its container."
   @spec same_number() :: String.t()
   def same_number, do: "A container's published port must keep its number"

@@ -141,7 +141,7 @@ defmodule NativeGossip.Diagnosis.Rules do
       own_seeds?: Solitude.own_seeds?(status)
     ]
 
-    if Enum.all?(findings, &advice?/1),
+    if Enum.all?(findings, &(advice?(&1) or &1.code == :start_held)),
       do: [Finding.new(:alone, facts, setup) | findings],
       else: findings
   end
@@ -161,6 +161,7 @@ defmodule NativeGossip.Diagnosis.Rules do
   defp keeps_nodes_away?(%{code: code}) when code in @of_seeds,
     do: true
 
+  defp keeps_nodes_away?(%{code: :start_held}), do: false
   defp keeps_nodes_away?(%{code: :local_only, level: level}), do: level == :warning
   defp keeps_nodes_away?(%{nodes: []} = finding), do: not advice?(finding)
   defp keeps_nodes_away?(%{nodes: nodes}), do: nodes -- Enum.map(Node.list(), &to_string/1) != []

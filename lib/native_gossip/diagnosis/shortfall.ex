@@ -4,7 +4,7 @@ defmodule NativeGossip.Diagnosis.Shortfall do
   # adds those that a running node would still wait with.
 
   alias NativeGossip.{Finding, Peer}
-  alias NativeGossip.Diagnosis.{EventRules, Prober, Rules, Snapshot}
+  alias NativeGossip.Diagnosis.{Caveats, EventRules, HeldStart, Prober, Rules, Snapshot}
   alias NativeGossip.Output.{Log, Seeds, Words}
   alias NativeGossip.Topology.{Deadline, Directory, Entry, Setup, Solitude}
 
@@ -15,19 +15,20 @@ defmodule NativeGossip.Diagnosis.Shortfall do
   # In ms. After a shorter wait, even a healthy seed may not have answered yet.
   @shortest_wait_ms 200
 
-  @no_cause "no cause is known. Check that the missing nodes run, then their logs and the firewalls"
+  @check_nodes "Check that the missing nodes run, then their logs and the firewalls"
 
   @doc "Logs the likeliest cause, and what this node has heard. The search takes #{@limit_ms} ms at most."
-  @spec log(topology :: atom, waited_ms :: non_neg_integer, complete? :: (... -> boolean)) :: :ok
-  def log(topology, waited_ms, complete?) do
+  @spec log(topology :: atom, waited_ms :: non_neg_integer, HeldStart.awaited()) :: :ok
+  def log(topology, waited_ms, awaited) do
     deadline = now() + @limit_ms
     Process.sleep(max(@shortest_wait_ms - waited_ms, 0))
     outcome = examine(Enum.find(Directory.all(), &(&1.topology == topology)), deadline)
+    connected = Node.list()
 
     lines =
-      if complete?.(),
+      if HeldStart.missing(awaited, connected) == 0,
         do: ["the nodes have arrived since. Raise the timeout"],
-        else: lines(outcome)
+        else: lines(outcome, no_cause(awaited, connected))
 
     Enum.each(lines, fn line ->
       code = if is_struct(line, Finding), do: line.code
@@ -35,13 +36,19 @@ defmodule NativeGossip.Diagnosis.Shortfall do
     end)
   end
 
-  defp lines({:ok, snapshot, []}), do: [summary(snapshot), @no_cause]
+  defp no_cause(awaited, connected) do
+    if HeldStart.counts_itself?(awaited, connected),
+      do: "no cause is known. #{Caveats.counts_others()}. #{@check_nodes}",
+      else: "no cause is known. #{@check_nodes}"
+  end
+
+  defp lines({:ok, snapshot, []}, no_cause), do: [summary(snapshot), no_cause]
 
   # Causes come first, because the log of an overloaded node may only take one line in time.
-  defp lines({:ok, snapshot, causes}), do: causes ++ [summary(snapshot)]
-  defp lines(:not_running), do: [not_running()]
+  defp lines({:ok, snapshot, causes}, _no_cause), do: causes ++ [summary(snapshot)]
+  defp lines(:not_running, _no_cause), do: [not_running()]
 
-  defp lines({:error, _busy}),
+  defp lines({:error, _busy}, _no_cause),
     do: ["no cause is known: the topology didn't answer. Check the load of this host"]
 
   defp examine(nil, _deadline), do: :not_running

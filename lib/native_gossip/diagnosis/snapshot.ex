@@ -2,8 +2,8 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   @moduledoc false
   # The facts about a topology at one moment, and the status that follows from them.
 
-  alias NativeGossip.{Native, Peer, Status}
-  alias NativeGossip.Diagnosis.{Causes, MnesiaWatch, Rules}
+  alias NativeGossip.{Finding, Native, Peer, Status}
+  alias NativeGossip.Diagnosis.{Causes, HeldStart, MnesiaWatch, Rules}
   alias NativeGossip.Options.Address
   alias NativeGossip.Repair.{GlobalGuard, Limits}
   alias NativeGossip.Topology.{Directory, Entry, Event, Loop, NodeWatch, Setup}
@@ -107,8 +107,10 @@ defmodule NativeGossip.Diagnosis.Snapshot do
         Peer.new(peer, failing[peer.name][:probe], peer.name in reading.hidden)
       end
 
+    findings = Rules.of_topology(status, facts, warnings) ++ HeldStart.findings(setup)
+
     %{
-      status: %{status | findings: Rules.of_topology(status, facts, warnings)},
+      status: %{status | findings: Finding.sort(findings)},
       setup: setup,
       peers: peers,
       failing: failing,

@@ -207,6 +207,9 @@ defmodule NativeGossip.Diagnosis.Table do
      "{node} is connected and in this node's Mnesia schema, but Mnesia doesn't run on both together",
      "Their copies of a table may differ, and a restart can lose rows or hide the difference. Back up each node before any restart, " <>
        "then read \"Recovery from Communication Failure\" in Mnesia's User's Guide"},
+    {:start_held, :warning,
+     "Await holds up this node's start: it waits for {awaited}, and has {connected}",
+     "Check that the missing nodes run, then follow any other finding"},
     {:not_asked, :warning, "{asker} isn't connected to {others}, although other nodes see them",
      "Draw the map from one of those nodes too"},
     {:fault, :warning, "{text}", "Read that node's log"},

@@ -111,8 +111,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
 
   test "nodes that arrive meanwhile get no blame", %{here: here} do
     beam = start(here, seeds: @seeds)
-    code = "NativeGossip.Diagnosis.Shortfall.log(:lan, 0, fn -> true end)"
-    {:ok, []} = Beam.call(beam, Code, :eval_string, [code])
+    :ok = Beam.call(beam, NativeGossip.Diagnosis.Shortfall, :log, [:lan, 0, _awaited = 0])
     log = Enum.join(Lan.lines(beam, :warning), "\n")
     assert log =~ "Raise the timeout"
     refute log =~ "nodes heard"
@@ -125,9 +124,9 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
     [beam, _other] = beams = Enum.map([context.here, context.there], &start(&1, options))
     Mesh.await(beams)
 
-    await_cause(beam, ~r/:app@room2 \(connected\).*10.77.0.3: not heard\nno cause is known/,
-      nodes: 2
-    )
+    unknown = ~r/:app@room2 \(connected\).*10.77.0.3: not heard\nno cause is known/
+    assert await_cause(beam, unknown, nodes: 2) =~ "counts the other nodes"
+    refute await_cause(beam, unknown, nodes: 3) =~ "counts the other nodes"
   end
 
   test "a topology that doesn't run is the cause", %{here: here} do

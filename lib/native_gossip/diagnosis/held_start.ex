@@ -1,0 +1,72 @@
+defmodule NativeGossip.Diagnosis.HeldStart do
+  @moduledoc false
+  # The starts that the child `Await` is holding up. They belong to the node rather than to a topology, which may start
+  # later, restart meanwhile, or have another name. While the application is stopped, none is known.
+
+  alias NativeGossip.Finding
+  alias NativeGossip.Output.Words
+  alias NativeGossip.Topology.Setup
+
+  @typedoc "The option `nodes` of `Await`."
+  @type awaited :: non_neg_integer | [node]
+
+  @doc "Creates the table, which has a row for each process that waits."
+  @spec new() :: :ets.table()
+  def new, do: :ets.new(__MODULE__, [:named_table, :public])
+
+  @doc "Reports the caller's start as held up for as long as `wait` runs."
+  @spec during(awaited, wait :: (... -> result)) :: result when result: term
+  def during(awaited, wait) do
+    _ = with_table(&:ets.insert(&1, {self(), awaited}))
+    wait.()
+  after
+    forget(self())
+  end
+
+  @spec findings(Setup.t()) :: [Finding.t()]
+  def findings(setup) do
+    rows = with_table(&:ets.tab2list/1)
+    {waiting, killed} = Enum.split_with(rows, fn {pid, _awaited} -> Process.alive?(pid) end)
+    Enum.each(killed, fn {pid, _awaited} -> forget(pid) end)
+    for {_pid, awaited} <- waiting, do: finding(awaited, Node.list(), setup)
+  end
+
+  @spec finding(awaited, connected :: [node], Setup.t()) :: Finding.t()
+  def finding(awaited, connected, setup) do
+    missing = missing(awaited, connected)
+
+    facts = [
+      awaited: if(missing == 0, do: "`global`'s names", else: describe(awaited, connected)),
+      connected: Words.count(length(connected), "other node"),
+      missing: missing,
+      counts_itself?: counts_itself?(awaited, connected)
+    ]
+
+    Finding.new(:start_held, facts, setup)
+  end
+
+  @doc "The number of nodes that still have to connect."
+  @spec missing(awaited, connected :: [node]) :: non_neg_integer
+  def missing(count, connected) when is_integer(count), do: max(count - length(connected), 0)
+  def missing(names, connected), do: length(absent(names, connected))
+
+  @doc "The named nodes that aren't connected."
+  @spec absent(awaited, connected :: [node]) :: [node]
+  def absent(count, _connected) when is_integer(count), do: []
+  def absent(names, connected), do: Enum.uniq(names) -- [node() | connected]
+
+  @doc "Whether the count may be the size of the whole cluster."
+  @spec counts_itself?(awaited, connected :: [node]) :: boolean
+  def counts_itself?(awaited, connected), do: awaited == length(connected) + 1
+
+  defp describe(count, _connected) when is_integer(count), do: Words.count(count, "other node")
+  defp describe(names, connected), do: Words.list(absent(names, connected), &Words.node_name/1)
+
+  defp forget(pid), do: with_table(&:ets.delete(&1, pid))
+
+  defp with_table(function) do
+    function.(__MODULE__)
+  rescue
+    ArgumentError -> []
+  end
+end
