@@ -10,7 +10,7 @@ defmodule NativeGossip.Finding do
   and the same sentence:
 
       for finding <- NativeGossip.status(:lan).findings, do: IO.puts(finding)
-      # [cookie] no connection to :"b@10.0.0.6": the nodes have different cookies. Give both nodes the same cookie. …
+      # [cookie] no connection to :"b@10.0.0.6": the nodes have different cookies. Give both nodes the same cookie only if …
 
   | field | meaning |
   |---|---|

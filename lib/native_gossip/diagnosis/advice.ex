@@ -28,7 +28,7 @@ defmodule NativeGossip.Diagnosis.Advice do
   @by_address "name each node by its host's address, with RELEASE_DISTRIBUTION=name and RELEASE_NODE=app@ADDRESS"
   @or_epmd "Without the flag, open epmd's port in the firewalls, for the cluster's network"
 
-  @same_epmd "check that the other node has ERL_EPMD_PORT={epmd_port} too"
+  @same_epmd "check that the other node belongs to this cluster and has ERL_EPMD_PORT={epmd_port} too"
   @unusual {:not, [nil, 4369]}
 
   # During a blue/green deploy, the two releases on a host share their port. Only one of them gets a seed's packets.
@@ -93,8 +93,8 @@ defmodule NativeGossip.Diagnosis.Advice do
     {[:epmd_silent, :name_unregistered], [epmd_port: @unusual],
      "First #{@same_epmd}, then run `epmd -names` on that host. #{left_out()}"},
     {[:name_form, :name_forms], [started_by: :release],
-     "Give the nodes the same kind of name: RELEASE_DISTRIBUTION=sname with RELEASE_NODE=app, " <>
-       "or RELEASE_DISTRIBUTION=name with RELEASE_NODE=app@ADDRESS. #{left_out()}"},
+     "If the nodes belong together, give them RELEASE_DISTRIBUTION=sname with RELEASE_NODE=app, " <>
+       "or RELEASE_DISTRIBUTION=name with RELEASE_NODE=app@ADDRESS. #{left_out()}. #{keep_apart()}"},
     {@no_way, [family: :inet, ipv6?: true],
      "Check the IPv4 route and the firewalls. If the hosts only share IPv6, which its heartbeats use, start all nodes with #{@ipv6_carrier}. #{splits()}"},
     # A port means that epmd has answered, or wasn't asked.
@@ -136,9 +136,9 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:other_node, [itself?: true],
      "That is this node. Rootless Podman and Docker hide where packets come from, so #{@by_address}. #{other_names()}"},
     {[:other_node, :port_refused], [fixed_port?: true],
-     "Check that all nodes have the same -erl_epmd_port and each its own address, then check the firewalls"},
+     "Check that all nodes of this cluster have the same -erl_epmd_port and each its own address, then check the firewalls"},
     {:port_refused, [ipv6?: true],
-     "Check that all nodes have #{@ipv6_carrier}, then check the firewalls"},
+     "Check that all nodes of this cluster have #{@ipv6_carrier}, then check the firewalls"},
     {:unstable, [said: :net_tick_timeout],
      "Unless its host restarts or freezes, check that all nodes have the same net_ticktime, and correct only those that differ. " <>
        "Otherwise compare the MTUs along the path, which may drop large packets"}

@@ -8,7 +8,9 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @overload "If the nodes are short of CPU, give them more, or raise net_setuptime"
 
-  @same_kind "Give the nodes the same kind of name: --sname app, or --name app@ADDRESS. #{left_out()}"
+  @same_kind "Give the nodes the same kind of name if they belong together: --sname app, or --name app@ADDRESS. #{left_out()}. #{keep_apart()}"
+
+  @same_carrier "If it belongs to this cluster, start both nodes with -proto_dist inet_tls, or neither. #{left_out()}. #{keep_apart()}"
 
   @by_dns "Give {host} its right address in the DNS or in /etc/hosts, or give all nodes a secret and resolve: true. #{in_rounds()}"
 
@@ -50,7 +52,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "If the sender belongs to this cluster, give it this node's secret. #{in_rounds()}"},
     {:signature, :warning,
      "the signature of heartbeats from {source} doesn't match this node's secret",
-     "Give both nodes the same secret. #{left_out()}"},
+     "If the sender belongs to this cluster, give both nodes the same secret. #{left_out()}"},
     {:malformed, :warning, "packets from {source} aren't heartbeats that this node can read",
      "If the sender belongs to this cluster, it probably has a secret: give this node the same one. Otherwise another program may use the port"},
     {:authenticated_gossip, :warning,
@@ -59,7 +61,7 @@ defmodule NativeGossip.Diagnosis.Table do
        "The steps are under \"From AuthenticatedGossip\" in the manual"},
     {:unsigned, :warning,
      "heartbeats from {source} aren't signed, but this node expects a signature",
-     "Give the sender NativeGossip.Strategy and this node's secret. While stock nodes remain, set authentication: :compatible here"},
+     "If the sender belongs to this cluster, give it NativeGossip.Strategy and this node's secret. While this cluster has stock nodes, set authentication: :compatible here"},
     {:name_shared, :warning, "two nodes use the name {node}", "Rename one of them"},
     {:twin, :warning, "another node at {source} uses this node's name", "Rename one of them"},
     {:clock, :warning,
@@ -89,7 +91,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:own_name, :warning, "it has the same name as this node", "Rename one of them"},
     {:name_form, :warning, "this node uses {domain}, and {host} isn't such a name", @same_kind},
     {:not_allowed_here, :warning, "it isn't on this node's :net_kernel.allow/1 list",
-     "Pass it to :net_kernel.allow/1 on this node"},
+     "If it belongs to this cluster, pass it to :net_kernel.allow/1 on this node. #{keep_apart()}"},
     {:net_kernel_busy, :warning, "this node's net_kernel didn't answer within {timeout_ms}",
      "Before OTP 28, a slow DNS lookup can block it, so time `getent hosts HOST` for all nodes. #{@overload}"},
     {:connect_crashed, :warning,
@@ -98,7 +100,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:name_unresolved, :warning, "this host can't resolve {host}: {reason}", @by_dns},
     {:family, :warning,
      "this node dials over {family}, and {host} has no such address that it can use",
-     "Start all nodes with -proto_dist inet6_{transport}. #{splits()}"},
+     "If it belongs to this cluster, start all nodes with -proto_dist inet6_{transport}. #{splits()}"},
     {:name_loopback, :warning,
      "its heartbeats come from {heard_from}, but its name leads to the loopback, and {obstacle}",
      @by_dns},
@@ -131,12 +133,10 @@ defmodule NativeGossip.Diagnosis.Table do
      "Check whether the node is suspended (`ps` shows state T). #{@overload}"},
     {:closed, :warning, "{endpoint} closed the connection at the start of the handshake",
      "Read the other node's log. #{@overload}"},
-    {:tls_there, :warning, "it uses TLS, and this node doesn't",
-     "Start both nodes with -proto_dist inet_tls, or neither. #{left_out()}"},
-    {:tls_here, :warning, "this node uses TLS, and the other one doesn't",
-     "Start both nodes with -proto_dist inet_tls, or neither. #{left_out()}"},
+    {:tls_there, :warning, "it uses TLS, and this node doesn't", @same_carrier},
+    {:tls_here, :warning, "this node uses TLS, and the other one doesn't", @same_carrier},
     {:tls_both, :warning, "the TLS handshake failed: {reason}",
-     "Compare the PEM files or certificates of both nodes, then their clocks"},
+     "If it belongs to this cluster, compare the PEM files or certificates of both nodes, then their clocks. #{keep_apart()}"},
     {:not_a_node, :warning, "{endpoint} answers, but not like an Erlang node",
      "Find out which program listens there. It may have taken the port after the node stopped"},
     {:other_node, :warning, "the node at {endpoint} is {answered_as}",

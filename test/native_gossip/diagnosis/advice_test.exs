@@ -180,6 +180,23 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
         do: assert(fix =~ "Only change the node that is left out")
   end
 
+  test "advice that makes two nodes agree allows for another cluster", %{all: all} do
+    agreeing =
+      ~r/same (secret|cookie|cluster|kind|one|-erl)|node's secret|both nodes|allow\/1|PORT=/
+
+    # `local_only` is about no other node.
+    for {_setup, code, fix} <- all, code != :local_only, fix =~ agreeing do
+      assert fix =~ ~r/belongs? to|of this cluster/
+    end
+
+    # These nodes accept each other's heartbeats, so they keep dialling.
+    dialling = ~w(cookie name_form tls_here tls_there tls_both not_allowed not_allowed_here)a
+
+    for {_setup, code, fix} <- all, code in dialling do
+      assert fix =~ ~r/belongs? to.*keep two clusters apart.*port/
+    end
+  end
+
   test "the advice for a stray key is to remove it" do
     setup = setup_of(secret: @secret)
 
