@@ -151,7 +151,16 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
       assert Await.until("one has arrived", fn -> packets(server) end, &(&1 != [])) == [
                "{10, 77, 0, 9}"
              ]
+
+      admit(host, unquote(tool), "192.168.77.0/24")
+      assert reached(visitor, @stranger, @target, ports) == ports
     end
+  end
+
+  defp admit(host, tool, network) do
+    rules = if tool == :nft, do: Firewall.rules(), else: Firewall.iptables_rules()
+    ours = "10.77.0.0/24"
+    Firewall.run(host, for(rule <- rules, rule =~ ours, do: String.replace(rule, ours, network)))
   end
 
   defp start_child(host, options \\ []),
@@ -182,6 +191,13 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
     for {port, {:ok, outcome}} <- Enum.zip(ports, outcomes),
         outcome != {:error, :timeout},
         do: port
+  end
+
+  test "each of ufw's rules for a port first deletes the old one, for which ufw would skip it" do
+    page = File.read!("docs/firewalls.md")
+    rules = Regex.scan(~r/^# ufw prepend \w+ (.* port .*)$/m, page)
+    assert length(rules) == 4
+    for [line, rule] <- rules, do: assert(page =~ "# ufw delete allow #{rule}\n#{line}")
   end
 
   test "each Windows rule names the cluster's network" do
