@@ -34,7 +34,7 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
 
     Beam.call_all(beams, Inside, :start_application, [children])
     Mesh.await(beams)
-    %{beams: beams, owner: await_single(beams)}
+    %{beams: beams, owner: await_single(beams), code: code, children: children}
   end
 
   defp await_single(beams) do
@@ -54,6 +54,18 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
     Process.unlink(owner.peer)
     Beam.kill(owner)
     assert await_single(beams -- [owner]) != owner
+  end
+
+  test "without a name, it runs in development and in a release, but not in eval", context do
+    beam = Lan.beam(Lan.host(context.network, 4), name: nil)
+    Beam.call(beam, Code, :compile_string, [context.code])
+
+    for {command, runs?} <- [{nil, true}, {"start", true}, {"eval", false}] do
+      Beam.call(beam, System, :put_env, [%{"RELEASE_COMMAND" => command}])
+      :ok = Beam.call(beam, Inside, :start_application, [context.children])
+      assert is_pid(Beam.call(beam, Process, :whereis, [:worker])) == runs?
+      :ok = Beam.call(beam, Inside, :stop_application, [])
+    end
   end
 
   test "an owner that has lost its name stops", %{beams: beams, owner: owner} do
