@@ -113,7 +113,7 @@ defmodule NativeGossip.Test.Deployment do
   def go_back(server), do: switch(server, Manual.block(@deploying, "to go back"))
 
   defp switch(server, script) do
-    printed = run(server, ~s(systemctl\(\) { echo "systemctl $*"; }\n) <> script)
+    {printed, _status} = run(server, ~s(systemctl\(\) { echo "systemctl $*"; }\n) <> script)
     if printed =~ "systemctl restart my_app", do: :restart, else: :failed
   end
 
@@ -128,15 +128,15 @@ defmodule NativeGossip.Test.Deployment do
     Release.open(command(server, "set -a; . #{file}; exec #{command}"), environment)
   end
 
-  @doc "What the command for the map prints, or the same one with other code."
-  @spec check(server, code :: String.t() | nil) :: String.t()
-  def check(server, code \\ nil) do
-    script = Manual.block(@deploying, "on any host")
+  @doc "Whether the manual's check passes."
+  @spec ready?(server) :: boolean
+  def ready?(server), do: match?({_, 0}, run(server, Manual.block(@deploying, "on any host")))
 
-    run(
-      server,
-      if(code, do: String.replace(script, "NativeGossip.map(:lan)", code), else: script)
-    )
+  @doc "What the command for the map prints in the shell of that check."
+  @spec map(server) :: String.t()
+  def map(server) do
+    shell = String.replace(Manual.block(@deploying, "on any host"), ~r/.* rpc .*/, "")
+    elem(run(server, shell <> Manual.block(@deploying, "the map")), 0)
   end
 
   @doc "The ports that the manual's command shows on a host."
@@ -153,7 +153,7 @@ defmodule NativeGossip.Test.Deployment do
 
   defp run(server, script) do
     [program | arguments] = command(server, script)
-    elem(System.cmd(program, arguments, stderr_to_stdout: true), 0)
+    System.cmd(program, arguments, stderr_to_stdout: true)
   end
 
   defp command(server, script),

@@ -94,6 +94,11 @@ defmodule NativeGossip.Test.Release do
       flunk(Enum.join([error.message | outputs], "\n\nA command has printed:\n"))
   end
 
+  @doc "Waits until a command has printed this, and returns all that it has printed."
+  @spec await_output(port, String.t() | Regex.t()) :: String.t()
+  def await_output(port, text),
+    do: await("it prints #{inspect(text)}", fn -> output(port) end, &(&1 =~ text))
+
   defp flunk_if_ended(what) do
     receive do
       {port, {:exit_status, status}} ->

@@ -31,7 +31,8 @@ defmodule NativeGossip.Project.Release.ConsolesTest do
   end
 
   for family <- [:inet, :inet6] do
-    test "over #{family}, only the node listens, also after it has crashed", context do
+    test "over #{family}, three attach at once and only the node listens, also after a crash",
+         context do
       host = Lan.host(context.network, 1, family: unquote(family))
       file = Path.join(context.folder, "hosts-#{unquote(family)}")
       File.write!(file, "#{host.address} kitchen\n")
@@ -48,16 +49,32 @@ defmodule NativeGossip.Project.Release.ConsolesTest do
 
       [_title, iex] = String.split(Manual.block(@page, "a console"), "\n", trim: true)
 
-      for command <- ["'#{context.program}' remote", iex] do
-        shell = open.(["script", "-qc", command, "/dev/null"])
-        await_output(shell, "iex(my_app@kitchen)")
-        assert Deployment.listening(host) == [4369, 4370]
+      shells =
+        for command <- ["'#{context.program}' remote", iex, iex] do
+          shell = open.(["script", "-qc", command, "/dev/null"])
+          tap(shell, &Release.await_output(&1, "iex(my_app@kitchen)"))
+        end
 
-        # A shell may outlive its terminal, so this ends its VM.
+      assert Deployment.listening(host) == [4369, 4370]
+
+      Port.command(
+        hd(shells),
+        "{:consoles, length(Node.list(:hidden))} |> inspect() |> IO.puts()\n"
+      )
+
+      Release.await_output(hd(shells), "{:consoles, 3}")
+
+      # A shell may outlive its terminal, so this ends its VM.
+      for shell <- shells do
         Port.command(shell, ":erpc.cast(node(Process.group_leader()), :erlang, :halt, [])\n")
         Release.await_exit(shell)
       end
     end
+  end
+
+  # systemd kills epmd with the service that started it, although others may use it too.
+  test "rpc may start an epmd" do
+    refute Manual.block(@page, "rel/remote.vm.args.eex") =~ "start_epmd"
   end
 
   # The node counts the listening VMs while `rpc` is attached.
@@ -66,9 +83,5 @@ defmodule NativeGossip.Project.Release.ConsolesTest do
     [enter | arguments] = host.enter ++ [program, "rpc", count]
     ask = fn -> System.cmd(enter, arguments, env: environment(family), stderr_to_stdout: true) end
     assert Release.await("it answers", ask, &match?({_, 0}, &1)) == {"1\n", 0}
-  end
-
-  defp await_output(port, text) do
-    Release.await("it prints #{text}", fn -> Release.output(port) end, &(&1 =~ text))
   end
 end

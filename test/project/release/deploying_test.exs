@@ -43,27 +43,32 @@ for way <- [:topology, :child] do
         [one, other] =
           for n <- 5..6, do: Deployment.install(project, Lan.host(context.network, n))
 
-        [first, _staying] = Enum.map([one, other], &Deployment.start/1)
+        first = Deployment.start(one)
+        Release.await_output(first, "joined")
+        refute Deployment.ready?(one)
+        Deployment.start(other)
         await_whole(one)
 
         assert Deployment.deploy(one, "second") == :restart
         await_whole(other)
-        assert folder(one) == "20261230-100000"
+        assert folder(first) == "20261230-100000"
         second = restart(one, first)
-        assert folder(one) == "second"
+        assert folder(second) == "second"
 
         File.write!("#{project}/my_app.tar.gz", "cut off")
         assert Deployment.deploy(one, "broken") == :failed
         third = restart(one, second)
-        assert folder(one) == "second"
+        assert folder(third) == "second"
 
         assert Deployment.go_back(one) == :restart
-        restart(one, third)
-        assert folder(one) == "20261230-100000"
+        assert folder(restart(one, third)) == "20261230-100000"
       end
 
-      defp folder(server),
-        do: server |> Deployment.check(":code.root_dir()") |> String.trim() |> Path.basename()
+      # The folder of the release whose Erlang runs this node.
+      defp folder(node) do
+        {:os_pid, os_pid} = Port.info(node, :os_pid)
+        "/proc/#{os_pid}/exe" |> File.read_link!() |> Path.split() |> Enum.at(-4)
+      end
 
       defp restart(server, node) do
         {:os_pid, os_pid} = Port.info(node, :os_pid)
@@ -75,7 +80,7 @@ for way <- [:topology, :child] do
 
     defp await_whole(node) do
       whole? = &(&1 =~ "2 nodes, 2 answered" and &1 =~ "Nothing wrong found")
-      Release.await("the map is whole", fn -> Deployment.check(node) end, whole?)
+      Release.await("the map is whole", fn -> Deployment.map(node) end, whole?)
     end
   end
 end

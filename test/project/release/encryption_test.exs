@@ -48,8 +48,25 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     File.mkdir_p!(folder)
     options = [cd: folder, env: [{"LD_LIBRARY_PATH", nil}], stderr_to_stdout: true]
     {_, 0} = System.cmd("sh", ["-c", Manual.block(@page, "in a shell")], options)
-    ["cluster.pem"] = File.ls!(folder)
+    assert Enum.sort(File.ls!(folder)) == [".gitignore", "cluster.pem"]
+    assert File.read!("#{folder}/.gitignore") =~ ~r/^cluster.pem$/m
     Path.join(folder, "cluster.pem")
+  end
+
+  test "the file is installed for the service alone, and its env file names it", context do
+    folder = Path.join(context.folder, "host")
+    File.mkdir_p!("#{folder}/opt")
+    File.cp!(context.pem, "#{folder}/cluster.pem")
+    File.write!("#{folder}/opt/my_app.env", "RELEASE_COOKIE=old")
+
+    install =
+      @page
+      |> Manual.block("once on each host")
+      |> String.replace("/opt/my_app", "opt")
+      |> String.replace("-g my_app", "-g 4242")
+
+    show = ~S(. opt/my_app.env; echo $RELEASE_COOKIE; stat -c "%g %a" $CLUSTER_PEM; ls)
+    assert System.cmd("sh", ["-ec", install <> show], cd: folder) == {"old\n4242 640\nopt\n", 0}
   end
 
   # Each host only knows its own name, as in a container.
@@ -94,10 +111,6 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     await_rpc(context, host, context.pem, "inspect(:init.get_status())", "{:started, :started}")
   end
 
-  defp await_output(port, text) do
-    Release.await("it prints #{text}", fn -> Release.output(port) end, &(&1 =~ text))
-  end
-
   test "two hosts connect, rpc and remote work, and a capture shows no message", context do
     [one, _two] = hosts = Enum.map(1..2, &host(context, &1))
     for host <- hosts, do: open(host, context.pem, [context.program, "start"])
@@ -118,9 +131,9 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
 
     # A remote shell needs a terminal.
     shell = open(one, context.pem, ["script", "-qc", "'#{context.program}' remote", "/dev/null"])
-    await_output(shell, "iex(app@room1)")
+    Release.await_output(shell, "iex(app@room1)")
     Port.command(shell, ~S|IO.puts("visible: #{inspect(Node.list())}")| <> "\n")
-    await_output(shell, "visible: [:app@room2]")
+    Release.await_output(shell, "visible: [:app@room2]")
     assert [_epmd, _node] = Deployment.listening(one)
 
     # A shell may outlive its terminal, so this ends its VM.
@@ -157,12 +170,20 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     Release.await_stopped(second)
   end
 
-  test "the console and the map attach from the project's folder", context do
+  test "the console and the map attach with the manual's flags", context do
     host = host(context, 1)
     open(host, context.pem, [context.program, "start"])
     await_rpc(context, host, context.pem, "NativeGossip.status(:lan)", "0 peers")
 
-    [_title, _pem, flags, console, map] =
+    console =
+      @page
+      |> Manual.block("a console")
+      |> String.replace("my_app@kitchen", "app@room1")
+      |> String.replace("/opt/my_app/current", "'#{context.folder}/neighbour'")
+
+    assert console =~ "--sname console$$"
+
+    [_title, _pem, flags, map] =
       @page
       |> Manual.block("in your project")
       |> String.replace("my_app@kitchen", "app@room1")
@@ -171,8 +192,8 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     flags =
       String.replace(flags, "rel/overlays/tls.conf", "'#{context.folder}/rel/overlays/tls.conf'")
 
-    shell = open(host, context.pem, ["script", "-qc", "#{flags}; #{console}", "/dev/null"])
-    await_output(shell, "iex(app@room1)")
+    shell = open(host, context.pem, ["script", "-qc", console, "/dev/null"])
+    Release.await_output(shell, "iex(app@room1)")
     assert [_epmd, _node] = Deployment.listening(host)
 
     build = for {name, value} <- Build.copy(context.folder), do: "#{name}=#{value}"

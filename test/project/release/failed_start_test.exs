@@ -8,16 +8,18 @@ defmodule NativeGossip.Project.Release.FailedStartTest do
 
   @moduletag :tmp_dir
 
-  test "it prints the cause before it ends, and starts once that is mended", context do
+  test "it prints the cause before it ends, and only passes the check once it has started",
+       context do
     recipe = Manual.block("docs/application.md", "lib/my_app/application.ex")
     [await] = Regex.run(~r/{NativeGossip.Await.*},/, recipe)
     await = String.replace(await, "90_000", ~S|System.get_env("TIMEOUT", "90000")|)
+    await = String.replace(await, "nodes: 1", ~S|nodes: System.get_env("NODES", "1")|)
     project = Deployment.build(context.tmp_dir, :child, [Deployment.seeds()], await)
 
     [here, there] = hosts = Enum.map(5..6, &Lan.host(context.network, &1))
     Enum.each(hosts, &Filter.only_unicast/1)
     Filter.drop_udp_of(there, here, 45_892)
-    [one, _other] = servers = Enum.map(hosts, &Deployment.install(project, &1))
+    [one, other] = Enum.map(hosts, &Deployment.install(project, &1))
 
     # On a busy machine, the time for an explanation may run out, so this restarts the node like a service manager.
     fail = fn ->
@@ -29,11 +31,14 @@ defmodule NativeGossip.Project.Release.FailedStartTest do
     cause = ~r/The start fails.*\[warning\][^\n]*\[seeds_silent\][^\n]*10.77.0.6[^\n]*firewall/s
     Release.await("the cause is printed", fail, &(&1 =~ cause))
 
-    Filter.clear(there)
+    refute Deployment.ready?(one)
 
-    for node <- Enum.map(servers, &Deployment.start/1) do
-      passed? = &(&1 =~ "1 other node: connected to :my_app@room")
-      Release.await("Await has passed", fn -> Release.output(node) end, passed?)
-    end
+    Filter.clear(there)
+    waiting = Deployment.start(other, [{"NODES", "2"}])
+    Release.await_output(Deployment.start(one), "1 other node: connected to :my_app@room6")
+    Release.await("the check passes", fn -> Deployment.ready?(one) end, & &1)
+
+    Release.await_output(waiting, "connected to :my_app@room5")
+    refute Deployment.ready?(other)
   end
 end
