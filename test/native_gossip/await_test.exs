@@ -66,12 +66,14 @@ defmodule NativeGossip.AwaitTest do
 
     map = Beam.call(other, NativeGossip, :map, [:lan])
     assert [%{code: :start_held, faulty: ["a@127.0.0.1"], sentence: sentence}] = map.findings
-    assert sentence =~ "waits for 2 other nodes, and has 1 other node"
+    assert sentence =~ "waits for 2 other nodes, and is connected to 1 other node"
     assert Enum.filter(Lan.lines(waiting, :info), &(&1 =~ "start_held")) == [sentence]
     assert :start_held in Enum.map(Lan.doctor(waiting).findings, & &1.code)
 
+    :ok = Beam.call(waiting, Inside, :stop_application, [])
+    assert "#{Beam.call(other, NativeGossip, :map, [:lan])}" =~ sentence
     Beam.call(waiting, Process, :exit, [start, :kill])
-    assert Lan.warnings(waiting) == []
+    refute "#{Beam.call(other, NativeGossip, :map, [:lan])}" =~ "start_held"
   end
 
   test "it waits until global has the names of the connected nodes" do

@@ -71,6 +71,11 @@ defmodule NativeGossip.ClusterMapTest do
     end
   end
 
+  test "a node that is gone has no unknown connections" do
+    asker = answer(@a, [@b, peer(@c, state: "down", lost_ms: 9_000)], connected: [@b])
+    assert "#{map([asker, reply(@b, :stock_or_none)])}" =~ ~r/^#{@c} +none /m
+  end
+
   test "one end is enough to know a connection" do
     map = map([answer(@a, [@b, @c]), answer(@b, [@a]), reply(@c, :stock_or_none)])
     assert "#{map}" =~ ~r/^#{@c} +all but #{@b} /m

@@ -4,7 +4,7 @@ defmodule NativeGossip.ClusterMap.Answer do
 
   alias NativeGossip.{Peer, Status}
   alias NativeGossip.ClusterMap.Schema
-  alias NativeGossip.Diagnosis.{Snapshot, Thresholds}
+  alias NativeGossip.Diagnosis.{HeldStart, Snapshot, Thresholds}
   alias NativeGossip.Options.Enabled
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Directory, Setup}
@@ -59,7 +59,7 @@ defmodule NativeGossip.ClusterMap.Answer do
       for entry <- entries, entry.topology == topology, do: Snapshot.take!(entry, :peers)
 
     statuses = Enum.map(snapshots, & &1.status)
-    findings = Enum.flat_map(statuses, & &1.findings)
+    findings = findings(statuses)
     {peers, omitted} = snapshots |> peers() |> Enum.split(Schema.max_items())
 
     Schema.write({:record, @answer}, %{
@@ -81,6 +81,10 @@ defmodule NativeGossip.ClusterMap.Answer do
       findings: findings
     })
   end
+
+  # `Await` may hold up the start of the topology itself.
+  defp findings([]), do: HeldStart.findings(Setup.of_node())
+  defp findings(statuses), do: Enum.flat_map(statuses, & &1.findings)
 
   # Most recently heard first: those stay if a peer is listed twice, or if the list is too long.
   defp peers(snapshots) do

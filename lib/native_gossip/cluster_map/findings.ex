@@ -13,7 +13,7 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   @spec of(ClusterMap.t(), answers :: %{String.t() => Answer.t()}) :: [ClusterMap.finding()]
   def of(map, answers) do
-    answered = Enum.filter(map.nodes, &(&1.status == :answered))
+    answered = Enum.filter(map.nodes, &(&1.status in [:answered, :no_topology]))
     present = Enum.reject(map.nodes, &(&1.status == :gone))
     rows = Pairs.matrix(map, answered, present)
 
@@ -55,6 +55,8 @@ defmodule NativeGossip.ClusterMap.Findings do
       {node.name, Map.take(finding, [:code, :level, :nodes, :seen, :fix])}
     end
   end
+
+  defp own_findings(%{status: :no_topology}, answer), do: answer.findings || []
 
   # An older version only sends its peers, and sentences about its faults and refusals.
   defp own_findings(node, %{findings: nil}) do

@@ -31,7 +31,7 @@ defmodule NativeGossip.ClusterMap.Text do
 
     [
       name(node.name),
-      connected(others),
+      connected(node, others),
       heard(node, others),
       interfaces(links),
       worst_loss(links),
@@ -41,7 +41,9 @@ defmodule NativeGossip.ClusterMap.Text do
 
   defp name(name), do: String.slice(printable(name), 0, @longest_name)
 
-  defp connected(pairs) do
+  defp connected(%{status: :gone}, _pairs), do: "none"
+
+  defp connected(_node, pairs) do
     if Enum.any?(pairs, &(&1.connected == nil)), do: "unknown", else: share(pairs, & &1.connected)
   end
 

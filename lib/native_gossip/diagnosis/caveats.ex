@@ -28,7 +28,7 @@ defmodule NativeGossip.Diagnosis.Caveats do
 
   @spec counts_others() :: String.t()
   def counts_others,
-    do: "Await's option nodes counts the other nodes, so it is 2 at most in a cluster of three"
+    do: "The option `nodes` counts the other nodes, so leave this one out"
 
   @doc "Heartbeats and epmd name the port that a node has inside its container."
   @spec same_number() :: String.t()

@@ -8,7 +8,7 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @overload "If the nodes are short of CPU, give them more, or raise net_setuptime"
 
-  @same_kind "Give the nodes the same kind of name if they belong together: --sname app, or --name app@ADDRESS. #{left_out()}. #{keep_apart()}"
+  @same_kind "If the nodes belong together, give them the same kind of name: --sname app, or --name app@ADDRESS. #{left_out()}. #{keep_apart()}"
 
   @same_carrier "If it belongs to this cluster, start both nodes with -proto_dist inet_tls, or neither. #{left_out()}. #{keep_apart()}"
 
@@ -145,7 +145,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "Upgrade it: OTP 26 and later only connect to OTP 24 and later"},
     {:not_allowed, :warning, "it refuses this node",
      "If it belongs to this cluster and already calls :net_kernel.allow/1, add this node there: a first call would shut out all others. " <>
-       "Without such a call, this node's OTP is too old. #{keep_apart()}"},
+       "If it has no such call, this node's OTP is too old for it. #{keep_apart()}"},
     {:cookie, :warning, "the nodes have different cookies",
      "Give both nodes the same cookie only if they belong to one cluster (quotes and whitespace count). #{left_out()}. #{keep_apart()}"},
     {:kept_apart, :warning,
@@ -208,8 +208,8 @@ defmodule NativeGossip.Diagnosis.Table do
      "Their copies of a table may differ, and a restart can lose rows or hide the difference. Back up each node before any restart, " <>
        "then read \"Recovery from Communication Failure\" in Mnesia's User's Guide"},
     {:start_held, :warning,
-     "Await holds up this node's start: it waits for {awaited}, and has {connected}",
-     "Check that the missing nodes run, then follow any other finding"},
+     "Await holds up this node's start: it waits for {awaited}, and is connected to {connected}",
+     "Unless another finding names the cause, check that the missing nodes run"},
     {:not_asked, :warning, "{asker} isn't connected to {others}, although other nodes see them",
      "Draw the map from one of those nodes too"},
     {:fault, :warning, "{text}", "Read that node's log"},

@@ -9,8 +9,8 @@ defmodule NativeGossip.Diagnosis.HeldStartTest do
   defp findings, do: HeldStart.findings(%Setup{})
 
   test "the finding says what the start waits for, and what it has" do
-    assert sentence(4) =~ "waits for 4 other nodes, and has 2 other nodes"
-    assert sentence([node(), :b@h, :d@h]) =~ "waits for :d@h, and has 2"
+    assert sentence(4) =~ "waits for 4 other nodes, and is connected to 2 other nodes"
+    assert sentence([node(), :b@h, :d@h]) =~ "waits for :d@h, and is connected to 2"
     assert sentence(2) =~ ~r/waits for `global`'s names.*frozen/
   end
 
