@@ -192,3 +192,20 @@ fn connections_that_keep_ending_are_a_problem_without_a_gap_and_for_less_than_a_
     cluster.report(0, 1, Report::Down);
     assert!(problems(&cluster).is_empty(), "a single loss is no problem");
 }
+
+#[test]
+fn losses_of_stable_connections_are_a_problem_if_they_recur_often() {
+    for gap in [20, 40, 50] {
+        let mut cluster = pair();
+        for losses in 1..=6 {
+            cluster.report(0, 1, Report::Down);
+            cluster.pass(secs(5));
+            let is_problem = gap < 45 && losses >= 5;
+            assert_eq!(problems(&cluster) == ["unstable"], is_problem, "{losses}, {gap} s apart");
+            let is_probed =
+                cluster.events.iter().any(|(n, event)| *n == 0 && event.name() == "probe_due");
+            assert_eq!(is_probed, is_problem);
+            cluster.pass(secs(gap - 5));
+        }
+    }
+}

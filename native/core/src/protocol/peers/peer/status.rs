@@ -51,10 +51,8 @@ impl Peer {
 
     /// The problem of its connection. One that keeps ending is also reported between its losses.
     fn reported_problem(&self, now: Time) -> Option<(Problem, Time)> {
-        match (self.connection_problem(now), self.connection.failures().unstable_since(now)) {
-            (None | Some((Problem::Unstable, _)), Some(since)) => Some((Problem::Unstable, since)),
-            (problem, _) => problem,
-        }
+        let unstable_since = self.connection.failures().unstable_since(now);
+        self.connection_problem(now).or(unstable_since.map(|since| (Problem::Unstable, since)))
     }
 
     pub(crate) fn public_state(&self, now: Time) -> PeerState {
