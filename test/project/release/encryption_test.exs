@@ -189,8 +189,7 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
       |> String.replace("my_app@kitchen", "app@room1")
       |> String.split("\n", trim: true)
 
-    flags =
-      String.replace(flags, "rel/overlays/tls.conf", "'#{context.folder}/rel/overlays/tls.conf'")
+    flags = String.replace(flags, "$PWD", context.folder)
 
     shell = open(host, context.pem, ["script", "-qc", console, "/dev/null"])
     Release.await_output(shell, "iex(app@room1)")
