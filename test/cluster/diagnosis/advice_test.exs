@@ -103,7 +103,7 @@ defmodule NativeGossip.Cluster.Diagnosis.AdviceTest do
 
   test "IPv6 hosts lack -proto_dist", %{network: network} do
     [one, _other] = pair(ipv6_hosts(network), :inet, @group)
-    assert await_fix(one, :family) =~ "Start all nodes with -proto_dist inet6_tcp"
+    assert await_fix(one, :family) =~ "start all nodes with -proto_dist inet6_tcp"
   end
 
   test "hosts that only reach each other over IPv6 lack -proto_dist", %{network: network} do
