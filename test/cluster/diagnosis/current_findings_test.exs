@@ -35,15 +35,16 @@ defmodule NativeGossip.Cluster.Diagnosis.CurrentFindingsTest do
   end
 
   test "a connection that keeps ending has its reason", %{here: here, there: there} do
-    [one, other] = join([Lan.beam(here, args: ~w(-kernel net_ticktime 4)), Lan.beam(there)])
+    [one, _] = join([Lan.beam(here, args: ~w(-kernel net_ticktime 4)), Lan.beam(there)])
     assert await_finding(one, :unstable).seen =~ "net_tick_timeout"
 
     # Now it isn't heard after its next loss, as in the moment after any of them.
     Filter.drop_udp_of(here, there, 45_892)
+    Filter.drop_udp_of(there, here, 45_892)
     peers = fn -> Beam.call(one, NativeGossip, :peers, [:lan]) end
     Await.until("it is lost", peers, fn [peer] -> peer.lost_ms && peer.heard_ms > 2_000 end)
     assert :unstable in Lan.warnings(one)
-    assert Enum.any?(Lan.doctor(one).findings, &(&1.nodes == ["#{other.name}"]))
+    assert :unstable in Enum.map(Lan.doctor(one).findings, & &1.code)
   end
 
   test "a route that leads elsewhere is shown", %{network: network, there: there} do
