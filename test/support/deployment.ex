@@ -7,8 +7,8 @@ defmodule NativeGossip.Test.Deployment do
   @readme "README.md"
   @deploying "docs/deploying.md"
 
-  @typedoc "A host's folder in place of /opt/my_app, and the command line that runs a shell script on that host."
-  @type server :: %{root: Path.t(), shell: [String.t()]}
+  @typedoc "A host's folder in place of /opt/my_app, its copy of the archive, and the command line that runs a shell script on that host."
+  @type server :: %{root: Path.t(), archive: Path.t(), shell: [String.t()]}
 
   @doc "Makes a new project in the folder, with these options beside the secret, and further children. Returns the folder with its archive and its env file."
   @spec build(Path.t(), :topology | :child, options :: [String.t()], children :: String.t()) ::
@@ -76,25 +76,24 @@ defmodule NativeGossip.Test.Deployment do
     option |> String.replace(~s(, "10.0.0.7"), "") |> String.replace("10.0.0.", "10.77.0.")
   end
 
-  @doc "Deploys the project for the first time, to a host that only knows its own name, `roomNUMBER`."
-  @spec install(Path.t(), Host.t()) :: server
-  def install(project, host) do
+  @doc "Deploys the project for the first time, to a host that only knows its own name, `roomNUMBER`. Its files go into `folder`."
+  @spec install(Path.t(), Host.t(), folder :: Path.t()) :: server
+  def install(project, host, folder) do
     name = "room#{host.number}"
 
-    [root, hosts] =
-      for suffix <- ["", ".hosts"], do: Path.join(Path.dirname(project), name <> suffix)
+    [root, hosts] = for suffix <- ["", ".hosts"], do: Path.join(folder, name <> suffix)
 
     File.write!(hosts, "127.0.0.1 localhost\n127.0.1.1 #{name}\n")
     File.mkdir!(root)
-    File.cp!("#{project}/my_app.env", "#{root}/my_app.env")
+    Enum.each(~w(my_app.env my_app.tar.gz), &File.cp!("#{project}/#{&1}", "#{root}/#{&1}"))
 
     script = ~s(echo #{name} >/proc/sys/kernel/hostname; cd "$0"; eval "$1")
 
     shell =
       Host.with_hosts_file(host, hosts).enter ++
-        ["unshare", "--uts", "sh", "-ec", script, project]
+        ["unshare", "--uts", "sh", "-ec", script, root]
 
-    server = %{root: root, shell: shell}
+    server = %{root: root, archive: "#{root}/my_app.tar.gz", shell: shell}
     :restart = deploy(server, "20261230-100000")
     server
   end

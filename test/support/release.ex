@@ -17,6 +17,16 @@ defmodule NativeGossip.Test.Release do
 
   @type environment :: [{String.t(), String.t()}]
 
+  @doc "An empty folder for `setup_all`, which is removed after the tests."
+  @spec folder(name :: String.t()) :: Path.t()
+  def folder(name) do
+    folder = Path.expand(name, "tmp")
+    _files = File.rm_rf!(folder)
+    File.mkdir_p!(folder)
+    on_exit(fn -> File.rm_rf!(folder) end)
+    folder
+  end
+
   @doc """
   Makes the release of this name in `folder`; returns it. `neighbour` has Erlang in it, and `bare` has not.
   Its templates and overlays are those in `rel` in that folder, if there are any. `project` is the folder of another project, whose only release is `my_app`.
@@ -120,6 +130,14 @@ defmodule NativeGossip.Test.Release do
     end
   end
 
+  @doc "Ends a command with a signal, and returns its exit status."
+  @spec signal(port, name :: String.t()) :: non_neg_integer
+  def signal(port, name) do
+    {:os_pid, os_pid} = Port.info(port, :os_pid)
+    OsProcess.signal(os_pid, name)
+    await_exit(port)
+  end
+
   @doc "Starts a node in the foreground."
   @spec start(Path.t(), environment) :: port
   def start(release, environment), do: open([program(release), "start"], environment)
@@ -130,13 +148,6 @@ defmodule NativeGossip.Test.Release do
     script = ~S(mount --bind "$1" "$1" && mount -o remount,ro,bind "$1" && exec "$2" start)
     arguments = ["--mount", "sh", "-ec", script, "sh", release, program(release)]
     open([System.find_executable("unshare") | arguments], environment)
-  end
-
-  @doc "What the node prints of an expression, and the exit status of asking it."
-  @spec rpc(Path.t(), String.t(), environment) :: {String.t(), non_neg_integer}
-  def rpc(release, expression, environment) do
-    arguments = ["rpc", "IO.write(inspect(#{expression}))"]
-    System.cmd(program(release), arguments, env: environment, stderr_to_stdout: true)
   end
 
   @doc "Stops the node as an operator does."

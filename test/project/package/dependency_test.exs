@@ -2,6 +2,8 @@ defmodule NativeGossip.Project.Package.DependencyTest do
   @moduledoc "A project that has fetched the package. Mix compiles such a dependency only once, as one from Hex."
   use ExUnit.Case, async: true
 
+  alias NativeGossip.Test.Release
+
   @moduletag :slow
 
   @stand_in Path.expand("test/stand_ins/libcluster")
@@ -10,9 +12,7 @@ defmodule NativeGossip.Project.Package.DependencyTest do
   @other "armv7-unknown-linux-gnueabihf"
 
   setup_all do
-    folder = Path.expand("tmp/dependency")
-    File.rm_rf!(folder)
-    on_exit(fn -> File.rm_rf!(folder) end)
+    folder = Release.folder("dependency")
     {_, 0} = System.cmd(Path.expand("bin/package"), [folder, "host"], stderr_to_stdout: true)
 
     script = """
@@ -51,6 +51,8 @@ defmodule NativeGossip.Project.Package.DependencyTest do
   defp run!(project, command) do
     env = [
       {"MIX_ENV", "prod"},
+      # The library is compiled twice, and hardly runs.
+      {"ERL_COMPILER_OPTIONS", "[no_ssa_opt]"},
       {"MIX_BUILD_ROOT", nil},
       {"LIBCLUSTER_PATH", System.get_env("LIBCLUSTER_PATH", @stand_in)}
     ]

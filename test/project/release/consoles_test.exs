@@ -2,16 +2,14 @@ defmodule NativeGossip.Project.Release.ConsolesTest do
   @moduledoc "Consoles with the manual's flags attach, and don't listen. `encryption_test.exs` has those with TLS."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Lan, OsProcess}
+  alias NativeGossip.Dev.Lan
   alias NativeGossip.Dev.Network.Host
   alias NativeGossip.Test.{Deployment, Manual, Release}
 
   @page "docs/deploying.md"
 
   setup_all do
-    folder = Path.expand("tmp/consoles")
-    File.rm_rf!(folder)
-    on_exit(fn -> File.rm_rf!(folder) end)
+    folder = Release.folder("consoles")
     File.mkdir_p!("#{folder}/rel")
     file = "rel/remote.vm.args.eex"
     File.write!("#{folder}/#{file}", Manual.block(@page, file))
@@ -25,6 +23,7 @@ defmodule NativeGossip.Project.Release.ConsolesTest do
     [
       {"ERL_AFLAGS", "-start_epmd false -proto_dist #{family}_tcp #{pinned}"},
       {"RELEASE_COOKIE", "consoles"},
+      {"RELEASE_MODE", "interactive"},
       {"RELEASE_NODE", "my_app@kitchen"},
       {"TERM", "xterm"}
     ]
@@ -39,13 +38,13 @@ defmodule NativeGossip.Project.Release.ConsolesTest do
       host = Host.with_hosts_file(host, file)
       open = &Release.open(host.enter ++ &1, environment(unquote(family)))
 
-      crashing = open.([context.program, "start"])
-      await_node(host, context.program, unquote(family))
-      {:os_pid, os_pid} = Port.info(crashing, :os_pid)
-      OsProcess.kill(os_pid)
-      Release.await_exit(crashing)
-      open.([context.program, "start"])
-      await_node(host, context.program, unquote(family))
+      start = fn ->
+        tap(open.([context.program, "start"]), &Release.await_output(&1, "joined"))
+      end
+
+      Release.signal(start.(), "KILL")
+      start.()
+      assert listeners(host, context.program, unquote(family)) == {"1\n", 0}
 
       [_title, iex] = String.split(Manual.block(@page, "a console"), "\n", trim: true)
 
@@ -78,10 +77,9 @@ defmodule NativeGossip.Project.Release.ConsolesTest do
   end
 
   # The node counts the listening VMs while `rpc` is attached.
-  defp await_node(host, program, family) do
+  defp listeners(host, program, family) do
     count = ~S[IO.write(:os.cmd(~c"ss -ltnp | grep -c beam"))]
     [enter | arguments] = host.enter ++ [program, "rpc", count]
-    ask = fn -> System.cmd(enter, arguments, env: environment(family), stderr_to_stdout: true) end
-    assert Release.await("it answers", ask, &match?({_, 0}, &1)) == {"1\n", 0}
+    System.cmd(enter, arguments, env: environment(family), stderr_to_stdout: true)
   end
 end

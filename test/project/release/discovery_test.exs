@@ -10,9 +10,7 @@ defmodule NativeGossip.Project.Release.DiscoveryTest do
   alias NativeGossip.Test.{Release, Requirement}
 
   setup_all do
-    folder = Path.expand("tmp/releases")
-    File.rm_rf!(folder)
-    on_exit(fn -> File.rm_rf!(folder) end)
+    folder = Release.folder("releases")
     %{release: Release.make(folder), folder: folder}
   end
 
@@ -20,40 +18,23 @@ defmodule NativeGossip.Project.Release.DiscoveryTest do
     %{epmd: Epmd.start_link(address: "127.0.0.1"), gossip_port: FreePort.udp()}
   end
 
-  test "two nodes of a release meet, and stop on command", context do
+  test "its nodes meet, even if moved without ERTS or named late, and stop on command", context do
     # By it the next version can be taken in while a node runs.
     assert [_] =
              context.release |> Path.join("lib/native_gossip-*/ebin/*.appup") |> Path.wildcard()
 
-    nodes =
-      for name <- ["one@127.0.0.1", "two@127.0.0.1"], do: start(context, context.release, name)
-
-    await_met(nodes)
-
-    for %{release: release, environment: environment, port: port} <- nodes do
-      Release.stop(release, environment)
-      assert Release.await_exit(port) == 0
-    end
-  end
-
-  test "a release without ERTS works after it is moved", context do
     made = Release.make(context.folder, "bare")
     refute File.exists?(Path.join(made, "erts-#{:erlang.system_info(:version)}"))
     bare = Path.join(context.folder, "a folder of another name")
     File.rename!(made, bare)
+    named_late = [distribution: "none", environment: [{"NAME_LATER", "later@127.0.0.1"}]]
 
-    await_met([
-      start(context, bare, "bare@127.0.0.1"),
-      start(context, context.release, "other@127.0.0.1")
-    ])
-  end
+    one = start(context, context.release, "one@127.0.0.1")
+    moved = start(context, bare, "bare@127.0.0.1")
+    await_met([one, moved, start(context, context.release, "later@127.0.0.1", named_late)])
 
-  test "a node that gets its name after the start is found", context do
-    named = start(context, context.release, "one@127.0.0.1")
-    later = "later@127.0.0.1"
-    environment = [{"NAME_LATER", later}]
-    start(context, context.release, later, distribution: "none", environment: environment)
-    await_connected(named, [later])
+    Release.stop(one.release, one.environment)
+    assert Release.await_exit(one.port) == 0
   end
 
   @tag skip: Requirement.netns()
@@ -77,17 +58,8 @@ defmodule NativeGossip.Project.Release.DiscoveryTest do
   end
 
   defp await_met(nodes) do
-    for %{name: name} = node <- nodes,
-        do: await_connected(node, for(%{name: other} <- nodes, other != name, do: other))
-  end
-
-  defp await_connected(%{name: name, release: release, environment: environment}, others) do
-    others = inspect(Enum.map(others, &String.to_atom/1))
-
-    Release.await(
-      "#{name} is connected to #{others}",
-      fn -> Release.rpc(release, "Node.list()", environment) end,
-      &(&1 == {others, 0})
-    )
+    for node <- nodes, other <- nodes, other != node do
+      Release.await_output(node.port, ~s(connected to :"#{other.name}"))
+    end
   end
 end

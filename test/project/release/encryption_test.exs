@@ -2,7 +2,7 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
   @moduledoc "The recipe of `docs/encryption.md`, as it stands there, in a release on several hosts."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Beam, Lan, OsProcess}
+  alias NativeGossip.Dev.{Beam, Lan, Namespace, OsProcess}
   alias NativeGossip.Dev.Network.Host
   alias NativeGossip.Test.{Build, Capture, Deployment, Manual, Release}
 
@@ -20,9 +20,7 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
   """
 
   setup_all do
-    folder = Path.expand("tmp/encrypted release")
-    File.rm_rf!(folder)
-    on_exit(fn -> File.rm_rf!(folder) end)
+    folder = Release.folder("encrypted release")
 
     for {file, text} <- [
           {"rel/overlays/tls.conf", Manual.block(@page, "rel/overlays/tls.conf")},
@@ -101,9 +99,9 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
   end
 
   defp boot(context, host) do
-    port = open(host, context.pem, [context.program, "start"])
-    await_booted(context, host)
-    port
+    host
+    |> open(context.pem, [context.program, "start"])
+    |> tap(&Release.await_output(&1, "joined"))
   end
 
   # A node answers before its applications have started.
@@ -111,10 +109,10 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     await_rpc(context, host, context.pem, "inspect(:init.get_status())", "{:started, :started}")
   end
 
-  test "two hosts connect, rpc and remote work, and a capture shows no message", context do
+  test "two hosts connect, all consoles work, and a capture shows no message", context do
     [one, _two] = hosts = Enum.map(1..2, &host(context, &1))
-    for host <- hosts, do: open(host, context.pem, [context.program, "start"])
-    await_rpc(context, one, context.pem, "inspect(Node.list())", "[:app@room2]")
+    [node, _other] = Enum.map(hosts, &boot(context, &1))
+    Release.await_output(node, "connected to :app@room2")
 
     recorder = Lan.beam(one, name: nil)
     :ok = Beam.call(recorder, Capture, :start, [])
@@ -139,42 +137,11 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     # A shell may outlive its terminal, so this ends its VM.
     Port.command(shell, ":erpc.cast(node(Process.group_leader()), :erlang, :halt, [])\n")
     Release.await_exit(shell)
+
+    assert_other_tools_attach(context, one)
   end
 
-  test "rpc works after a restart by heart", context do
-    host = host(context, 1)
-
-    os_pid = fn ->
-      answer = await_rpc(context, host, context.pem, "System.pid()", ~r/\A\d+\n\z/)
-      String.to_integer(String.trim(answer))
-    end
-
-    # If the release can't boot, this shows why. A daemon would print nothing, and heart would restart it forever.
-    foreground = boot(context, host)
-    {:os_pid, id} = Port.info(foreground, :os_pid)
-    OsProcess.kill(id)
-    Release.await_exit(foreground)
-
-    {_, 0} = run(context, host, context.pem, ["daemon"])
-    first = os_pid.()
-    OsProcess.kill(first)
-    Release.await_stopped(first)
-    second = os_pid.()
-    assert second != first
-
-    one_flag = ~S|:init.get_argument(:proto_dist) == {:ok, [[~c"inet_tls"]]}|
-    await_rpc(context, host, context.pem, one_flag, "true")
-
-    await_booted(context, host)
-    {_, 0} = run(context, host, context.pem, ["stop"])
-    Release.await_stopped(second)
-  end
-
-  test "the console and the map attach with the manual's flags", context do
-    host = host(context, 1)
-    open(host, context.pem, [context.program, "start"])
-    await_rpc(context, host, context.pem, "NativeGossip.status(:lan)", "0 peers")
-
+  defp assert_other_tools_attach(context, host) do
     console =
       @page
       |> Manual.block("a console")
@@ -198,7 +165,36 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     build = for {name, value} <- Build.copy(context.folder), do: "#{name}=#{value}"
     task = open(host, context.pem, ["env" | build] ++ ["sh", "-c", "#{flags}; #{map}"])
     Release.await_exit(task)
-    assert Release.output(task) =~ "lan: 1 node, 1 answered"
+    assert Release.output(task) =~ "lan: 2 nodes, 2 answered"
+  end
+
+  test "rpc works after a restart by heart", context do
+    host = host(context, 1)
+
+    # A daemon's output isn't ours to read, but its UDP port shows that it has booted.
+    os_pid = fn ->
+      sockets = fn -> Namespace.read(host.enter, ~w(ss -lun)) end
+      Release.await("its port is open", sockets, &(&1 =~ ":45892"))
+      answer = await_rpc(context, host, context.pem, "System.pid()", ~r/\A\d+\n\z/)
+      String.to_integer(String.trim(answer))
+    end
+
+    # If the release can't boot, this shows why. A daemon would print nothing, and heart would restart it forever.
+    Release.signal(boot(context, host), "KILL")
+
+    {_, 0} = run(context, host, context.pem, ["daemon"])
+    first = os_pid.()
+    OsProcess.kill(first)
+    Release.await_stopped(first)
+    second = os_pid.()
+    assert second != first
+
+    one_flag = ~S|:init.get_argument(:proto_dist) == {:ok, [[~c"inet_tls"]]}|
+    await_rpc(context, host, context.pem, one_flag, "true")
+
+    await_booted(context, host)
+    {_, 0} = run(context, host, context.pem, ["stop"])
+    Release.await_stopped(second)
   end
 
   # These check nothing themselves, so only the recipe can refuse them.
@@ -223,15 +219,11 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
       Lan.beam(%{host | address: "room1"}, name: "plain", cookie: @cookie)
     ]
 
-    dial =
-      &await_rpc(context, host, context.pem, "Node.connect(#{inspect(&1.name)})", ~r/true|false/)
+    assert Enum.filter(refused, &Beam.call(&1, Node, :connect, [:app@room1])) == []
 
-    for beam <- refused do
-      assert {beam.name, Beam.call(beam, Node, :connect, [:app@room1])} == {beam.name, false}
-      assert {beam.name, dial.(beam)} == {beam.name, "false\n"}
-    end
-
-    assert dial.(control) == "true\n"
+    names = inspect(Enum.map(refused ++ [control], & &1.name))
+    dial = "IO.inspect(Enum.filter(#{names}, &Node.connect/1))"
+    assert run(context, host, context.pem, ["rpc", dial]) == {"[:control@room1]\n", 0}
     assert Beam.call(control, Node, :disconnect, [:app@room1])
     assert Beam.call(control, Node, :connect, [:app@room1])
   end
@@ -246,14 +238,12 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
 
     three |> Lan.room(cookie: @cookie) |> Lan.child(cluster: "my_app")
 
-    status = "NativeGossip.status(:lan)"
-    await_rpc(context, one, context.pem, status, ~r/\[tls_both\].*room2.*PEM files/)
+    Enum.each(["[tls_both]", "[tls_here]"], &Release.await_output(hd(ports), &1))
 
-    assert await_rpc(context, one, context.pem, status, ~r/\[tls_here\].*room3/) =~
-             "0 peers connected"
+    both = ~r/0 peers connected.*\[tls_here\][^\n]*room3.*\[tls_both\][^\n]*room2[^\n]*PEM files/s
+    await_rpc(context, one, context.pem, "NativeGossip.status(:lan)", both)
 
-    logs = fn -> Enum.map_join(ports, &Release.output/1) end
-    log = Release.await("the finding is logged", logs, &(&1 =~ "[tls_both]"))
+    log = Enum.map_join(ports, &Release.output/1)
     [_begin, key | _] = String.split(File.read!(context.pem), "\n")
     refute String.contains?(log, [key, "PrivateKey", @cookie])
   end

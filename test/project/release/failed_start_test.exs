@@ -19,18 +19,12 @@ defmodule NativeGossip.Project.Release.FailedStartTest do
     [here, there] = hosts = Enum.map(5..6, &Lan.host(context.network, &1))
     Enum.each(hosts, &Filter.only_unicast/1)
     Filter.drop_udp_of(there, here, 45_892)
-    [one, other] = Enum.map(hosts, &Deployment.install(project, &1))
+    [one, other] = Enum.map(hosts, &Deployment.install(project, &1, context.tmp_dir))
 
-    # On a busy machine, the time for an explanation may run out, so this restarts the node like a service manager.
-    fail = fn ->
-      node = Deployment.start(one, [{"TIMEOUT", "1000"}])
-      assert Release.await_exit(node) == 1
-      Release.output(node)
-    end
-
+    failing = Deployment.start(one, [{"TIMEOUT", "1000"}])
+    assert Release.await_exit(failing) == 1
     cause = ~r/The start fails.*\[warning\][^\n]*\[seeds_silent\][^\n]*10.77.0.6[^\n]*firewall/s
-    Release.await("the cause is printed", fail, &(&1 =~ cause))
-
+    assert Release.output(failing) =~ cause
     refute Deployment.ready?(one)
 
     Filter.clear(there)

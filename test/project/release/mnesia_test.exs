@@ -82,6 +82,8 @@ defmodule NativeGossip.Project.Release.MnesiaTest do
       for node <- nodes,
           do: Release.open([node.enter | node.arguments] ++ ["start"], node.environment)
 
+    Enum.each(ports, &Release.await_output(&1, "for 1 other node"))
+
     ready =
       "Node.list() != [] and List.keymember?(Application.started_applications(), :my_app, 0)"
 
