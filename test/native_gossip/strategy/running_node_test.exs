@@ -109,7 +109,10 @@ defmodule NativeGossip.Strategy.RunningNodeTest do
 
     export = {:attribute, 1, :export, [{:changed, 0}]}
     function = {:function, 1, :changed, 0, [{:clause, 1, [], [], [{:atom, 1, true}]}]}
-    {:ok, ^module, binary} = :compile.forms(before ++ [name, export] ++ rest ++ [function], [])
+
+    {:ok, ^module, binary} =
+      :compile.forms(before ++ [name, export] ++ rest ++ [function], [:no_ssa_opt])
+
     {file, binary}
   end
 
@@ -122,8 +125,7 @@ defmodule NativeGossip.Strategy.RunningNodeTest do
   defp modules do
     for module <- Application.spec(:native_gossip, :modules),
         module != Native,
-        source = to_string(module.module_info(:compile)[:source]),
-        String.starts_with?(Path.relative_to_cwd(source), "lib/"),
+        not (inspect(module) =~ ~r/NativeGossip\.(Dev|Bench|Test)\b/),
         do: module
   end
 end
