@@ -8,7 +8,7 @@ defmodule NativeGossip.Dev.Beam do
 
   What it logs is kept, not printed: `logs/1`.
   """
-  alias NativeGossip.Dev.{Await, LogKeeper, OsProcess, Patience}
+  alias NativeGossip.Dev.{Await, Epmd, FreePort, Inside, LogKeeper, OsProcess, Patience, Preload}
 
   @enforce_keys [:peer, :name, :os_pid]
   defstruct @enforce_keys
@@ -36,6 +36,40 @@ defmodule NativeGossip.Dev.Beam do
   """
   @spec start_link(keyword) :: t
   def start_link(options \\ []) do
+    flags = if in_test?(), do: ["-boot", Preload.get(&scout/0).boot_file], else: []
+    boot(Keyword.update(options, :args, flags, &(flags ++ &1)))
+  end
+
+  @doc "In a test, loads the code that a topology is about to need."
+  @spec prepare_topology(t) :: :ok
+  def prepare_topology(beam) do
+    if in_test?(),
+      do: :ok = call(beam, :code, :ensure_modules_loaded, [Preload.get(&scout/0).for_topology]),
+      else: :ok
+  end
+
+  # The demo and the benchmarks show nodes as users start them.
+  defp in_test?, do: Process.whereis(ExUnit.Server) != nil
+
+  defp scout do
+    epmd = Epmd.start_link(address: "127.0.0.1")
+    beam = boot(name: "scout@127.0.0.1", epmd_port: epmd.port, applications: [])
+    started = call(beam, :erlang, :loaded, [])
+
+    {:ok, _} = call(beam, Application, :ensure_all_started, [:native_gossip])
+
+    :ok =
+      call(beam, Inside, :start_application, [[{NativeGossip, secret: nil, port: FreePort.udp()}]])
+
+    _status = call(beam, NativeGossip, :status, [:lan])
+    with_topology = call(beam, :erlang, :loaded, [])
+
+    stop(beam)
+    Epmd.stop(epmd)
+    {started, with_topology}
+  end
+
+  defp boot(options) do
     name = options[:name]
     [program | before] = Keyword.get(options, :enter, []) ++ into(options[:stderr]) ++ [erl()]
 
@@ -61,11 +95,8 @@ defmodule NativeGossip.Dev.Beam do
     beam
   end
 
-  # Loading code is most of what a node costs, and is cheaper in one batch. The first node shows which modules that needs.
   defp start_elixir(beam) do
-    known = :persistent_term.get(__MODULE__, nil)
-    _ = call(beam, :code, :ensure_modules_loaded, [@for_topologies ++ List.wrap(known)])
-    before = call(beam, :erlang, :loaded, [])
+    :ok = call(beam, :code, :ensure_modules_loaded, [@for_topologies])
 
     # Logger would bring this handler back when the node stops. A process of `:peer` may log its own end after the
     # handler's, and the VM then complains on our terminal.
@@ -73,23 +104,20 @@ defmodule NativeGossip.Dev.Beam do
     {:ok, _} = call(beam, :application, :ensure_all_started, [:elixir])
     {:ok, _} = call(beam, Application, :ensure_all_started, [:logger])
     :ok = call(beam, LogKeeper, :start, [])
-
-    if known == nil,
-      do: :persistent_term.put(__MODULE__, call(beam, :erlang, :loaded, []) -- before)
-
-    :ok
   end
 
   # A release does this at boot. Otherwise the first dial has to, and on a busy machine that takes more than its 7 s.
   @spec load_tls(t) :: :ok
   defp load_tls(beam) do
-    for application <- [:asn1, :crypto, :public_key, :ssl] do
+    for application <- [:crypto, :public_key, :ssl] do
       :ok = call(beam, Application, :ensure_loaded, [application])
       modules = call(beam, Application, :spec, [application, :modules])
+      modules = Enum.reject(modules, &String.starts_with?("#{&1}", "dtls"))
       :ok = call(beam, :code, :ensure_modules_loaded, [modules])
     end
 
-    :ok = call(beam, :code, :ensure_modules_loaded, [[:base64, :calendar, :gen_statem]])
+    :ok =
+      call(beam, :code, :ensure_modules_loaded, [[:asn1rt_nif, :base64, :calendar, :gen_statem]])
   end
 
   @doc """
@@ -194,8 +222,11 @@ defmodule NativeGossip.Dev.Beam do
           not String.starts_with?(path, [otp, elixir]),
           do: path
 
-    ["-pa" | ours] ++ folders.(~w(elixir logger)) ++ ["-pz" | folders.(~w(eex ex_unit iex mix))]
+    # `-pa` reverses its folders. Ours have the consolidated protocols, so they must come before Elixir's.
+    ["-pa" | folders.(~w(logger elixir))] ++
+      Enum.reverse(ours) ++ ["-pz" | folders.(~w(eex ex_unit iex mix))]
   end
 
-  defp erl, do: Path.join([to_string(:code.root_dir()), "bin", "erl"])
+  # The script `erl` runs five more programs, only to set variables that a node inherits from this VM.
+  defp erl, do: Path.join(System.fetch_env!("BINDIR"), "erlexec")
 end

@@ -63,6 +63,7 @@ defmodule NativeGossip.Dev.Lan do
   @spec child(Beam.t(), keyword) :: Beam.t()
   def child(beam, options \\ []) do
     options = Keyword.merge([cluster: "app", secret: "the secret of this test"], options)
+    :ok = Beam.prepare_topology(beam)
     :ok = Beam.call(beam, Inside, :start_application, [[{NativeGossip, options}]])
     beam
   end
@@ -102,6 +103,7 @@ defmodule NativeGossip.Dev.Lan do
   @spec join(Beam.t(), keyword, module) :: :ok
   def join(beam, config, strategy \\ NativeGossip.Strategy) do
     config = Keyword.put_new(config, :heartbeat_interval, 200)
+    if strategy == NativeGossip.Strategy, do: Beam.prepare_topology(beam)
     Beam.call(beam, Inside, :start_cluster, [[lan: [strategy: strategy, config: config]]])
   end
 

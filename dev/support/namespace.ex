@@ -84,6 +84,7 @@ defmodule NativeGossip.Dev.Namespace do
 
   @doc "Runs commands of `ip`, given without its name, in a single run of it."
   @spec ip(enter, [String.t()]) :: :ok
+  def ip(enter, [command]), do: run(enter, ["ip" | String.split(command)])
   def ip(enter, commands), do: run(enter, ["sh", "-c", @batch, "sh" | commands])
 
   defp command_line(os_pid) do

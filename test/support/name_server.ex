@@ -1,88 +1,73 @@
 defmodule NativeGossip.Test.NameServer do
-  @moduledoc "A name server on the loopback of one host, which only the programs of that host ask."
+  @moduledoc "A name server on the loopback of one host, which only the programs of that host ask. It ends with its test."
 
-  alias NativeGossip.Dev.{Beam, Lan}
   alias NativeGossip.Dev.Network.Host
 
   @typedoc "The records by name and type. A query for `:silent` ones gets no answer, and one for `:servfail` ones that error."
   @type zone :: %{{String.t(), :a | :aaaa | :srv} => [term] | :silent | :servfail}
 
-  @doc "Returns the VM that runs the server, and the host with a resolver that asks it."
-  @spec start(Host.t(), folder :: Path.t(), zone) :: {Beam.t(), Host.t()}
+  @doc "Returns the server, and the host with a resolver that asks it."
+  @spec start(Host.t(), folder :: Path.t(), zone) :: {pid, Host.t()}
   def start(host, folder, zone) do
-    server = Lan.beam(host, name: nil, applications: [])
-    :ok = Beam.call(server, __MODULE__, :listen, [zone, {127, 0, 0, 1}])
-
     file = Path.join(folder, "resolv.conf")
     File.write!(file, "nameserver 127.0.0.1\nsearch test\n")
-    {server, Host.with_file(host, file, "/etc/resolv.conf")}
+    {listen(host, {127, 0, 0, 1}, zone), Host.with_file(host, file, "/etc/resolv.conf")}
   end
 
-  @doc "Starts a further server, at 127.0.0.2, that knows no name. Returns that address."
+  @doc "Starts a further server that knows no name, and returns its address."
   @spec start_empty(Host.t()) :: String.t()
   def start_empty(host) do
-    server = Lan.beam(host, name: nil, applications: [])
-    :ok = Beam.call(server, __MODULE__, :listen, [%{}, {127, 0, 0, 2}])
+    _server = listen(host, {127, 0, 0, 2}, %{})
     "127.0.0.2"
   end
 
-  @spec put(Beam.t(), zone) :: :ok
-  def put(server, zone), do: Beam.call(server, :persistent_term, :put, [__MODULE__, zone])
+  @spec put(pid, zone) :: :ok
+  def put(server, zone), do: Agent.update(server, &%{&1 | zone: zone})
 
   @doc "The names and types that were asked for."
-  @spec queries(Beam.t()) :: [{String.t(), atom}]
-  def queries(server),
-    do: for({query} <- Beam.call(server, :ets, :tab2list, [__MODULE__]), do: query)
+  @spec queries(pid) :: [{String.t(), atom}]
+  def queries(server), do: Agent.get(server, &Enum.uniq(&1.queries))
 
-  @doc false
-  @spec listen(zone, :inet.ip4_address()) :: :ok
-  def listen(zone, address) do
-    :persistent_term.put(__MODULE__, zone)
-    :proc_lib.start(__MODULE__, :init, [address])
-  end
-
-  @doc false
-  @spec init(:inet.ip4_address()) :: no_return
-  def init(address) do
-    __MODULE__ = :ets.new(__MODULE__, [:named_table, :public])
-    options = [:binary, ip: address, active: false]
+  # It runs in this VM. Only its sockets are in the host's namespace.
+  defp listen(host, address, zone) do
+    {:ok, server} = Agent.start_link(fn -> %{zone: zone, queries: []} end)
+    options = [:binary, ip: address, active: false, netns: "/proc/#{host.os_pid}/ns/net"]
     {:ok, udp} = :gen_udp.open(53, [recbuf: 1_000_000] ++ options)
     {:ok, tcp} = :gen_tcp.listen(53, [packet: 2] ++ options)
-    _pid = spawn_link(__MODULE__, :serve_tcp, [tcp])
-    :proc_lib.init_ack(:ok)
-    serve_udp(udp)
+    spawn_link(fn -> serve_udp(server, udp) end)
+    spawn_link(fn -> serve_tcp(server, tcp) end)
+    server
   end
 
-  defp serve_udp(socket) do
-    {:ok, {address, port, packet}} = :gen_udp.recv(socket, 0)
+  defp serve_udp(server, socket) do
+    with {:ok, {address, port, packet}} <- :gen_udp.recv(socket, 0) do
+      _ =
+        with {:ok, answer} <- answer(server, packet, 512),
+             do: :gen_udp.send(socket, address, port, answer)
 
-    _ =
-      with {:ok, answer} <- answer(packet, 512), do: :gen_udp.send(socket, address, port, answer)
-
-    serve_udp(socket)
+      serve_udp(server, socket)
+    end
   end
 
-  @doc false
-  @spec serve_tcp(:gen_tcp.socket()) :: no_return
-  def serve_tcp(listener) do
-    {:ok, socket} = :gen_tcp.accept(listener)
+  defp serve_tcp(server, listener) do
+    with {:ok, socket} <- :gen_tcp.accept(listener) do
+      _ =
+        with {:ok, packet} <- :gen_tcp.recv(socket, 0),
+             {:ok, answer} <- answer(server, packet, 65_535),
+             do: :gen_tcp.send(socket, answer)
 
-    _ =
-      with {:ok, packet} <- :gen_tcp.recv(socket, 0),
-           {:ok, answer} <- answer(packet, 65_535),
-           do: :gen_tcp.send(socket, answer)
-
-    :ok = :gen_tcp.close(socket)
-    serve_tcp(listener)
+      :ok = :gen_tcp.close(socket)
+      serve_tcp(server, listener)
+    end
   end
 
-  defp answer(packet, limit) do
+  defp answer(server, packet, limit) do
     {:ok, message} = :inet_dns.decode(packet)
     [query] = :inet_dns.msg(message, :qdlist)
     key = {to_string(:inet_dns.dns_query(query, :domain)), :inet_dns.dns_query(query, :type)}
-    true = :ets.insert(__MODULE__, {key})
+    zone = Agent.get_and_update(server, &{&1.zone, %{&1 | queries: [key | &1.queries]}})
 
-    case Map.get(:persistent_term.get(__MODULE__), key, []) do
+    case Map.get(zone, key, []) do
       :silent ->
         :silent
 

@@ -78,13 +78,7 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
     beam = Lan.beam(host, name: nil)
     look_up = fn -> Beam.call(beam, NativeGossip.Topology.Dns, :seed, ["app.test", :inet]) end
     all = {:ok, Enum.map(1..70, &{10, 77, 1, &1})}
-
-    # On a busy machine, a target may time out.
-    Await.until(
-      "all are found",
-      fn -> for _round <- 1..3, do: look_up.() end,
-      &(&1 == [all, all, all])
-    )
+    for _round <- 1..3, do: assert(look_up.() == all)
   end
 
   for {failure, types} <- [servfail: [:a, :aaaa, :srv], silent: [:srv]] do
