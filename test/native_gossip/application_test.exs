@@ -93,8 +93,12 @@ defmodule NativeGossip.ApplicationTest do
     assert Lan.status(beam).repairs_off == []
 
     :ok = Beam.call(beam, Application, :stop, [:native_gossip])
-    assert Lan.status(beam).repairs_off == [:global]
-    assert "#{Lan.status(beam)}" =~ ~r/repairs .* the application :native_gossip isn't running/
+
+    # The status leaves this out if it takes half a second to ask.
+    status =
+      Await.until("global is off", fn -> Lan.status(beam) end, &(&1.repairs_off == [:global]))
+
+    assert "#{status}" =~ ~r/repairs .* the application :native_gossip isn't running/
   end
 
   test "the manual's line silences the log, also after a restart of the topology", context do

@@ -7,11 +7,11 @@ defmodule NativeGossip.Test.LanCase do
   Each test is given `%{network: network}`; see `NativeGossip.Dev.Lan`. It is skipped, with the
   reason, where namespaces cannot be made, or where the option `:skip` holds a reason.
 
-  Networks share nothing and most of a test is waiting, so all of these tests run concurrently.
+  Networks share nothing and most of a test is waiting, so these tests run concurrently, unless `:async` is false.
   """
   defmacro __using__(options) do
     quote do
-      use ExUnit.Case, async: true
+      use ExUnit.Case, async: unquote(Keyword.get(options, :async, true))
 
       @moduletag :linux
       @moduletag skip: NativeGossip.Test.Requirement.netns() || unquote(options[:skip])

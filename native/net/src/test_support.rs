@@ -29,5 +29,8 @@ pub(crate) fn flush_loopback() {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a socket");
     socket.set_read_timeout(Some(DEADLINE)).expect("set");
     socket.send_to(&[0], socket.local_addr().expect("it is bound")).expect("sent");
-    socket.recv(&mut [0]).expect("it arrives");
+    // Suspending the process interrupts a read that has a timeout.
+    while let Err(error) = socket.recv(&mut [0]) {
+        assert_eq!(error.kind(), std::io::ErrorKind::Interrupted, "it arrives");
+    }
 }

@@ -1,5 +1,6 @@
 defmodule NativeGossip.Cluster.Diagnosis.DisconnectReasonsTest do
-  use NativeGossip.Test.LanCase
+  # A stop only waits 80 ms for its goodbye, so no other cluster runs meanwhile.
+  use NativeGossip.Test.LanCase, async: false
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Network}
 
@@ -33,11 +34,9 @@ defmodule NativeGossip.Cluster.Diagnosis.DisconnectReasonsTest do
       Lan.join(one, unquote(config))
       reason = &reason(one, Lan.host(network, &1), unquote(config), &2)
 
-      # A stop only waits 80 ms for its goodbye, which a busy machine can miss.
-      assert Enum.any?(2..4, fn number -> reason.(number, &stop/2) == "it left" end)
-
-      assert reason.(5, fn beam, _host -> Beam.crash(beam) end) == "the connection closed"
-      assert reason.(6, fn _beam, host -> Network.split(network, [host]) end) == "ticks timed out"
+      assert reason.(2, &stop/2) == "it left"
+      assert reason.(3, fn beam, _host -> Beam.crash(beam) end) == "the connection closed"
+      assert reason.(4, fn _beam, host -> Network.split(network, [host]) end) == "ticks timed out"
       assert Lan.lines(one, :warning) == []
     end
   end

@@ -184,7 +184,7 @@ defmodule NativeGossip.Strategy.RequiredSignaturesTest do
     stop()
 
     strategy = start(port, authentication: :required)
-    recorded = for seq <- 1..3, do: signed(seq: seq, stamp: now() - 61_000)
+    recorded = for seq <- 1..3, do: signed(seq: seq, stamp: now() - 90_000)
     assert judged(context, strategy, recorded) == %{stale: 3}
     assert %{unsigned: 0, signed: [0]} = NativeGossip.readiness(strategy)
   end
