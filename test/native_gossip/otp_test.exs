@@ -59,11 +59,15 @@ defmodule NativeGossip.OtpTest do
     assert otp(a, :connection, [b.name]).received > before.received
   end
 
-  test "the listening socket is among net_kernel's ports", context do
+  test "the listening socket is among net_kernel's ports, and the allowed nodes are listed",
+       context do
     a = start(context, "a")
     ports = otp(a, :net_kernel_ports)
 
     assert {:ok, listening_port(a)} in Enum.map(ports, &Beam.call(a, :inet, :port, [&1]))
+
+    :ok = Beam.call(a, :net_kernel, :allow, [[:"b@127.0.0.1"]])
+    assert otp(a, :allowed) == [:"b@127.0.0.1"]
   end
 
   for carrier <- [:tcp, :tls] do
@@ -131,16 +135,13 @@ defmodule NativeGossip.OtpTest do
     assert :gen_tcp.recv(our_end, 1) == {:error, :closed}
   end
 
-  test "the epmd module of the VM flag is found", context do
-    a = start(context, "a", args: ~w(-epmd_module Elixir.NativeGossip.Epmd))
-    assert otp(a, :epmd_module) == NativeGossip.Epmd
-  end
-
   test "of the lookups for one dial, only the last isn't for selecting a protocol", context do
     [a, b] = [
       start(context, "a", args: ~w(-epmd_module Elixir.NativeGossip.Epmd)),
       start(context, "b")
     ]
+
+    assert otp(a, :epmd_module) == NativeGossip.Epmd
 
     selecting =
       run(a, """
@@ -165,22 +166,10 @@ defmodule NativeGossip.OtpTest do
     assert otp(beam, :hidden?)
   end
 
-  test "the allowed nodes are listed", context do
-    a = start(context, "a")
-    :ok = Beam.call(a, :net_kernel, :allow, [[:"b@127.0.0.1"]])
-    assert otp(a, :allowed) == [:"b@127.0.0.1"]
-  end
-
   test "the handshake offers every flag that it demands" do
     %{offered: offered, mandatory: mandatory} = Otp.handshake_flags()
     assert mandatory > 0
     assert (offered &&& mandatory) == mandatory
-  end
-
-  test "a host that was added resolves" do
-    beam = Beam.start_link()
-    :ok = otp(beam, :add_host, [~c"unknown.invalid", {127, 0, 0, 9}])
-    assert Beam.call(beam, :inet, :getaddr, [~c"unknown.invalid", :inet]) == {:ok, {127, 0, 0, 9}}
   end
 
   test "a blocked global expects no node", context do
@@ -280,11 +269,14 @@ defmodule NativeGossip.OtpTest do
     assert {:error, :timeout} in Beam.call_all([a, b], Deadline, :within, sync)
   end
 
-  test "without a distribution, nothing raises" do
+  test "without a distribution, nothing raises, and a host that was added resolves" do
     beam = Beam.start_link()
 
     assert otp(beam, :connection, [:b@host]) == nil
     assert otp(beam, :net_kernel_ports) == []
     assert otp(beam, :allowed) == []
+
+    :ok = otp(beam, :add_host, [~c"unknown.invalid", {127, 0, 0, 9}])
+    assert Beam.call(beam, :inet, :getaddr, [~c"unknown.invalid", :inet]) == {:ok, {127, 0, 0, 9}}
   end
 end

@@ -10,6 +10,12 @@ defmodule NativeGossip.Cluster.Application.MnesiaTest do
 
   @page "docs/application.md"
 
+  setup_all do
+    project = "defmodule MyApp.MixProject do\n#{Manual.block(@page, "mix.exs")}end\n"
+    application = Manual.block(@page, "lib/my_app/application.ex, with Mnesia")
+    :persistent_term.put(__MODULE__, Manual.compile(project <> application))
+  end
+
   setup %{network: network, tmp_dir: folder} do
     hosts = for n <- 1..2, do: {Lan.host(network, n), Path.join(folder, "#{n}")}
     for {host, _folder} <- hosts, do: Filter.drop_tcp(host, 4369)
@@ -31,10 +37,7 @@ defmodule NativeGossip.Cluster.Application.MnesiaTest do
   defp boot({host, folder}) do
     env = [{"GOSSIP_SECRET", "the secret of this test"}]
     beam = Lan.room(host, args: ["-mnesia", "dir", inspect(folder)], env: env)
-
-    project = "defmodule MyApp.MixProject do\n#{Manual.block(@page, "mix.exs")}end\n"
-    application = Manual.block(@page, "lib/my_app/application.ex, with Mnesia")
-    Beam.call(beam, Code, :compile_string, [project <> application])
+    Manual.load(beam, :persistent_term.get(__MODULE__))
 
     {extra, keys} =
       Keyword.pop(Beam.call(beam, MyApp.MixProject, :application, []), :extra_applications)

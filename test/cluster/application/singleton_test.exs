@@ -7,6 +7,8 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
 
   @page "docs/application.md"
 
+  @env [{"GOSSIP_SECRET", "the secret of this test"}]
+
   @worker """
   defmodule MyApp.Worker do
     use GenServer
@@ -23,18 +25,22 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
   end
   """
 
-  setup %{network: network} do
-    env = [{"GOSSIP_SECRET", "the secret of this test"}]
-    beams = for n <- 1..3, do: Lan.room(Lan.host(network, n), env: env)
+  setup_all do
+    %{modules: Manual.compile(@worker <> Manual.block(@page, "lib/my_app/singleton.ex"))}
+  end
 
-    code = @worker <> Manual.block(@page, "lib/my_app/singleton.ex")
-    Beam.call_all(beams, Code, :compile_string, [code])
-    children = Manual.block(@page, "lib/my_app/application.ex")
-    {children, _binding} = Beam.call(hd(beams), Code, :eval_string, [children])
-
+  defp start(beams) do
+    code = Manual.block(@page, "lib/my_app/application.ex")
+    {children, _binding} = Beam.call(hd(beams), Code, :eval_string, [code])
     Beam.call_all(beams, Inside, :start_application, [children])
+  end
+
+  defp cluster(context) do
+    beams = for n <- 1..3, do: Lan.room(Lan.host(context.network, n), env: @env)
+    Enum.each(beams, &Manual.load(&1, context.modules))
+    start(beams)
     Mesh.await(beams)
-    %{beams: beams, owner: await_single(beams), code: code, children: children}
+    {beams, await_single(beams)}
   end
 
   defp await_single(beams) do
@@ -50,44 +56,36 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
 
   defp saved_after(beam), do: Beam.call(beam, Application, :get_env, [:my_app, :saved_after])
 
-  test "another node takes over when the owner dies", %{beams: beams, owner: owner} do
-    Process.unlink(owner.peer)
-    Beam.kill(owner)
-    assert await_single(beams -- [owner]) != owner
-  end
-
   test "without a name, it runs in development and in a release, but not in eval", context do
-    beam = Lan.beam(Lan.host(context.network, 4), name: nil)
-    Beam.call(beam, Code, :compile_string, [context.code])
+    beam = Lan.beam(Lan.host(context.network, 1), name: nil, env: @env)
+    Manual.load(beam, context.modules)
 
     for {command, runs?} <- [{nil, true}, {"start", true}, {"eval", false}] do
       Beam.call(beam, System, :put_env, [%{"RELEASE_COMMAND" => command}])
-      :ok = Beam.call(beam, Inside, :start_application, [context.children])
+      start([beam])
       assert is_pid(Beam.call(beam, Process, :whereis, [:worker])) == runs?
       :ok = Beam.call(beam, Inside, :stop_application, [])
     end
   end
 
-  test "an owner that has lost its name stops", %{beams: beams, owner: owner} do
+  test "an owner that has lost its name stops, and takes over again when the others die",
+       context do
+    {beams, owner} = cluster(context)
     [other | _] = beams -- [owner]
     {:ok, usurper} = Beam.call(other, GenServer, :start, [MyApp.Worker, []])
     :yes = Beam.call(other, :global, :re_register_name, [MyApp.Worker, usurper])
     assert await_single(beams) == other
     Await.until("it has saved", fn -> saved_after(owner) end, &(&1 == :shutdown))
 
-    # It is on standby again.
-    Enum.each(beams -- [owner], &Beam.stop/1)
+    Beam.crash(other)
+    await_single(beams -- [other])
+    Enum.each(beams -- [owner, other], &Beam.stop/1)
     assert await_single([owner]) == owner
   end
 
-  test "the worker can save its state when its application stops", %{beams: beams, owner: owner} do
-    :ok = Beam.call(owner, Inside, :stop_application, [])
-    assert saved_after(owner) == :shutdown
-    assert await_single(beams) != owner
-  end
-
-  test "a worker that can't start is retried, and stops no application", context do
-    %{beams: beams, owner: owner} = context
+  test "a worker that can't start stops no application, and one that stops can save its state",
+       context do
+    {beams, owner} = cluster(context)
     strategies = Beam.call_all(beams, NativeGossip, :topologies, [])
 
     for {beam, failure} <- Enum.zip(beams, [:ignore, {:stop, :db_down}, :bad_return]),
@@ -102,7 +100,11 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
     end
 
     Beam.call_all(beams, Application, :delete_env, [:my_app, :init])
-    await_single(beams)
+    owner = await_single(beams)
     assert Beam.call_all(beams, NativeGossip, :topologies, []) == strategies
+
+    :ok = Beam.call(owner, Inside, :stop_application, [])
+    assert saved_after(owner) == :shutdown
+    assert await_single(beams) != owner
   end
 end

@@ -2,7 +2,7 @@ defmodule NativeGossip.Cluster.Diagnosis.AdviceTest do
   @moduledoc "Advice names the missing piece, and doesn't contradict what the node knows."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Namespace}
   alias NativeGossip.Dev.Network.Filter
   alias NativeGossip.Test.{Load, Topology}
 
@@ -172,16 +172,18 @@ defmodule NativeGossip.Cluster.Diagnosis.AdviceTest do
   end
 
   test "a node that only uses the loopback says so when it is alone", %{network: network} do
-    start = &(network |> Lan.host(&1) |> Lan.room() |> Lan.child([port: 4000 + &1] ++ &2))
-    with_secret = start.(1, multicast_if: "127.0.0.1")
-    without = start.(2, secret: nil)
-    with_seeds = start.(3, multicast_if: "127.0.0.1", seeds: ["10.77.0.99"])
-    on_the_lan = start.(4, [])
+    beam = network |> Lan.host(1) |> Lan.room()
 
-    assert await_fix(with_secret, :alone) =~ ~r/only uses the loopback.*multicast_if/
-    assert await_fix(without, :alone) =~ "Without a secret"
-    refute Enum.join(Lan.lines(without)) =~ "multicast_if"
-    for beam <- [with_seeds, on_the_lan], do: refute(await_fix(beam, :alone) =~ "loopback")
+    advice = fn options ->
+      Beam.call(beam, Inside, :stop_application, [])
+      beam |> Lan.child(options) |> await_fix(:alone)
+    end
+
+    assert advice.(secret: nil) =~ "Without a secret"
+    refute Enum.join(Lan.lines(beam)) =~ "multicast_if"
+    assert advice.(multicast_if: "127.0.0.1") =~ ~r/only uses the loopback.*multicast_if/
+    refute advice.(multicast_if: "127.0.0.1", seeds: ["10.77.0.99"]) =~ "loopback"
+    refute advice.([]) =~ "loopback"
   end
 
   test "a closed epmd port is blamed on the flag that resolve lacks", %{network: network} do

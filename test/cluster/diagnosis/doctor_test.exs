@@ -53,7 +53,18 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
     end
   end
 
-  test "a firewall is found by what it drops", %{here: here} = context do
+  test "a firewall is found by what it blocks, even between connected nodes",
+       %{here: here} = context do
+    Filter.guard_port(context.there, 4369, "reject with tcp reset")
+    await_codes(context, [:epmd_refused])
+    # Now it looks like a cluster without epmd.
+    Filter.guard_port(context.here, 4369, "reject with tcp reset")
+    await_codes(context, [])
+    Namespace.ip(context.here.enter, ["route add blackhole 10.99.0.9"])
+    probe = Beam.call(hd(context.beams), NativeGossip.Probe, :run, [:"n@10.99.0.9"])
+    assert probe.cause == :host_unreachable
+
+    Enum.each([here, context.there], &Filter.guard_port(&1, 4369, nil))
     Filter.drop_udp_of(here, context.there, @udp)
     await_codes(context, [:alone])
     Interface.without_multicast(here)
@@ -81,17 +92,6 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
     await_codes(context, [:lossy], to)
     Filter.drop_multicast(context.there)
     await_codes(context, [:multicast_lost], to)
-  end
-
-  test "nodes that this host can't reach are found, even if they are connected", context do
-    Filter.guard_port(context.there, 4369, "reject with tcp reset")
-    await_codes(context, [:epmd_refused])
-    # Now it looks like a cluster without epmd.
-    Filter.guard_port(context.here, 4369, "reject with tcp reset")
-    await_codes(context, [])
-    Namespace.ip(context.here.enter, ["route add blackhole 10.99.0.9"])
-    probe = Beam.call(hd(context.beams), NativeGossip.Probe, :run, [:"n@10.99.0.9"])
-    assert probe.cause == :host_unreachable
   end
 
   @tag config: [secret: @secret]

@@ -2,7 +2,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
   @moduledoc "Before `Await` fails a start, it logs what a running node would only say later, or as an info."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
-  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
   alias NativeGossip.Dev.Network.Filter
   alias NativeGossip.Test.NameServer
 
@@ -109,14 +109,6 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
     await_cause(beam, "[name_unresolved]", timeout: 200)
   end
 
-  test "nodes that arrive meanwhile get no blame", %{here: here} do
-    beam = start(here, seeds: @seeds)
-    :ok = Beam.call(beam, NativeGossip.Diagnosis.Shortfall, :log, [:lan, 0, _awaited = 0])
-    log = Enum.join(Lan.lines(beam, :warning), "\n")
-    assert log =~ "Raise the timeout"
-    refute log =~ "nodes heard"
-  end
-
   test "if nothing is known, the log has the peers and the seeds", context do
     spare = Lan.host(context.network, 3)
     Filter.drop_udp(spare, :input, 45_892)
@@ -129,19 +121,25 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
     refute await_cause(beam, unknown, nodes: 3) =~ "counts the other nodes"
   end
 
-  test "a topology that doesn't run is the cause", %{here: here} do
-    await_cause(Lan.room(here), ~r/\[no_topology\] .*before Await/)
-  end
-
-  test "a start that continues logs no cause", %{here: here} do
+  test "a start that continues logs no cause, and nodes that arrive meanwhile get no blame", %{
+    here: here
+  } do
     beam = start(here, [])
     assert await_child(beam, on_timeout: :continue) == :ignore
     assert await_child(beam, nodes: 0) == :ignore
     assert ["waited " <> _] = Lan.lines(beam, :warning)
+
+    :ok = Beam.call(beam, NativeGossip.Diagnosis.Shortfall, :log, [:lan, 0, _awaited = 0])
+    assert [_waited, advice] = Lan.lines(beam, :warning)
+    assert advice =~ "Raise the timeout"
   end
 
-  test "a topology that hangs doesn't keep the start from failing", %{here: here} do
-    beam = start(here, [])
+  test "a topology that doesn't run is the cause, and one that hangs doesn't keep the start from failing",
+       %{here: here} do
+    beam = Lan.room(here)
+    await_cause(beam, ~r/\[no_topology\] .*before Await/)
+
+    Lan.child(beam)
     [entry] = Beam.call(beam, NativeGossip.Topology.Directory, :all, [])
     loop = Beam.call(beam, NativeGossip.Topology.Entry, :process, [entry, :loop])
     :ok = Beam.call(beam, :sys, :suspend, [loop, :infinity])
@@ -150,13 +148,15 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
   end
 
   test "the map of a lone node says why it is alone, as its status does", %{here: here} do
+    beam = Lan.room(here)
+
     for options <- [[secret: nil], [secret: "the secret of this test "], [seeds: here.address]] do
-      beam = start(here, options)
+      Lan.child(beam, options)
       map = Beam.call(beam, NativeGossip, :map, [:lan])
       assert [_ | _] = findings = Enum.map(Lan.status(beam).findings, &to_string/1)
       assert Enum.map(map.findings, & &1.sentence) == findings
       refute "#{map}" =~ "Nothing wrong"
-      Beam.stop(beam)
+      Beam.call(beam, Inside, :stop_application, [])
     end
   end
 

@@ -6,7 +6,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
   alias NativeGossip.Test.{AuthenticatedGossip, Manual, Singleton}
 
   @secret "the secret of this test"
-  @child {NativeGossip, cluster: "app", secret: @secret}
+  @child {NativeGossip, cluster: "my_app", secret: @secret}
   @old [strategy: NativeGossip.Strategy, config: [secret: @secret, authentication: :required]]
 
   # It stands in for dns_cluster and libcluster's Kubernetes strategies, which dial the addresses of a service.
@@ -18,32 +18,35 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     %{hosts: Enum.map(1..3, &Lan.host(network, &1))}
   end
 
-  test "a rollout from a topology to the child keeps the cluster whole", %{hosts: hosts} do
-    hosts
-    |> start_all([{Cluster.Supervisor, [[lan: @old]]}])
-    |> restart_all(hosts, [{Cluster.Supervisor, [[old: @old]]}, @child])
-    |> restart_all(hosts, [@child])
-  end
-
-  test "a rollout to another port and group keeps the cluster whole", %{hosts: hosts} do
-    moved =
-      {NativeGossip,
-       topology: :new, cluster: "app", secret: @secret, port: 4000, multicast_addr: "233.252.1.33"}
-
-    hosts
-    |> start_all([@child])
-    |> restart_all(hosts, [@child, moved])
-    |> restart_all(hosts, [moved])
-  end
-
-  test "the manual's two children change the label, and keep the cluster whole", %{hosts: hosts} do
+  test "rollouts from a topology to the child, then to another label, keep the cluster whole",
+       %{hosts: hosts} do
     beams =
       hosts
-      |> start_all([{NativeGossip, cluster: "my_app", secret: @secret}])
+      |> start_all([{Cluster.Supervisor, [[lan: @old]]}])
+      |> restart_all(hosts, [{Cluster.Supervisor, [[old: @old]]}, @child])
+      |> restart_all(hosts, [@child])
       |> restart_all(hosts, children("round 1, with both children"))
       |> restart_all(hosts, children("round 2, with the new child"))
 
     assert Enum.map(beams, &Lan.status(&1).topology) == [:lan, :lan, :lan]
+  end
+
+  test "rollouts from DNS to the child, then to another port and group, keep the cluster whole",
+       %{hosts: hosts} do
+    moved =
+      {NativeGossip,
+       topology: :new,
+       cluster: "my_app",
+       secret: @secret,
+       port: 4000,
+       multicast_addr: "233.252.1.33"}
+
+    hosts
+    |> start_all([@by_dns])
+    |> restart_all(hosts, [@by_dns, @child])
+    |> restart_all(hosts, [@child])
+    |> restart_all(hosts, [@child, moved])
+    |> restart_all(hosts, [moved])
   end
 
   test "two children add a secret on one machine, and keep the cluster whole", %{
@@ -63,13 +66,6 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
       fewer ->
         start.(fewer, name, children)
     end
-  end
-
-  test "a rollout from DNS to the child keeps the cluster whole", %{hosts: hosts} do
-    hosts
-    |> start_all([@by_dns])
-    |> restart_all(hosts, [@by_dns, @child])
-    |> restart_all(hosts, [@child])
   end
 
   test "the manual's allow keeps two releases apart, and each together", %{hosts: hosts} do
@@ -191,6 +187,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
   defp add(beams, host, name, children) do
     await = {NativeGossip.Await, nodes: min(length(beams), 1), timeout: 60_000, on_timeout: :fail}
     beam = Lan.beam(host, name: nil, args: name ++ Lan.resolve_flag())
+    Beam.prepare_topology(beam)
     :ok = Beam.call(beam, Inside, :start_application, [children ++ [await, Singleton]])
 
     all = [beam | beams]

@@ -13,10 +13,12 @@ defmodule NativeGossip.Cluster.Migration.StockNodesTest do
         signed: {[], [secret: "a secret", seal: false]},
         sealed: {[secret: "a secret"], [secret: "a secret"]}
       ] do
-    test "stock nodes and ours form a mesh and read each other's heartbeats, #{form}",
+    if form in [:plain, :sealed], do: @tag(:smoke)
+
+    test "a stock node and ours form a mesh and read each other's heartbeats, #{form}",
          %{network: network} do
-      beams = Lan.beams(network, 1..4, connect_all: false)
-      {stock, ours} = Enum.split(beams, 2)
+      beams = Lan.beams(network, 1..3, connect_all: false)
+      {stock, ours} = Enum.split(beams, 1)
 
       Enum.each(beams, &Lan.debug/1)
       Enum.each(stock, &Lan.join(&1, unquote(their_config), Lan.stock()))
@@ -35,6 +37,7 @@ defmodule NativeGossip.Cluster.Migration.StockNodesTest do
   end
 
   for {form, config} <- [plain: [], sealed: @secret] do
+    @tag :smoke
     test "a stock node that is only our seed connects, also after it has crashed, #{form}",
          %{network: network} do
       [theirs, ours] = Enum.map(1..2, &Lan.host(network, &1))

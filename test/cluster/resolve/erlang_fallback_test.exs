@@ -11,7 +11,7 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
     Lan.beam(host, name: name, args: ports ++ Lan.resolve_flag(), connect_all: false)
   end
 
-  setup %{network: network} do
+  defp pair(%{network: network}) do
     there = Lan.host(network, 2)
     one = network |> Lan.host(1) |> beam("one", 9100) |> Lan.child()
     other = there |> beam("other", 9100) |> Lan.child()
@@ -22,7 +22,7 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
   for fate <- [:closed, :filtered] do
     test "a peer that is back without a topology is reached, although its old port is #{fate}",
          context do
-      %{there: there, one: one, other: other} = context
+      %{there: there, one: one, other: other} = pair(context)
       Await.until("it is heard", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
       Beam.crash(other)
       Await.until("it is gone", fn -> Lan.status(one).peers.connected end, &(&1 == 0))
@@ -36,7 +36,7 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
   # On a busy machine, epmd may miss its head start. So this test may ask again.
   test "such a peer is reached although its old port is taken, also by an overloaded node",
        context do
-    %{there: there, one: one, other: other} = context
+    %{there: there, one: one, other: other} = pair(context)
 
     # Only a goodbye surely marks it as gone: the last heartbeat of a killed node may be read after its loss.
     Await.until("it is heard", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
@@ -59,7 +59,8 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
     assert Await.until("it is reached", connect, & &1)
   end
 
-  test "no dial waits for the loop", %{there: there, one: one, other: other} do
+  test "no dial waits for the loop", context do
+    %{there: there, one: one, other: other} = pair(context)
     plain = beam(there, "plain", 9101)
     [lan: strategy] = Beam.call(one, NativeGossip, :topologies, [])
     loop = Beam.call(one, Topology, :part, [strategy, NativeGossip.Topology.Loop])
@@ -74,7 +75,9 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
              Beam.call(one, NativeGossip.Epmd, :address_please, [~c"other", ~c"10.77.0.2", :inet])
   end
 
-  test "peers aren't asked about a node that global doesn't expect", %{network: network} do
+  test "a node that global doesn't expect is left to Erlang, and no peer is asked", %{
+    network: network
+  } do
     host = Lan.host(network, 3)
 
     [caller, peer] =
@@ -88,11 +91,15 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
     1 = Beam.call(peer, :erlang, :trace_pattern, [tell, true, [:call_count]])
     refute Beam.call(caller, Node, :connect, [:"unknown@10.77.0.3"])
     assert Beam.call(peer, :erlang, :trace_info, [tell, :call_count]) == {:call_count, 0}
+
+    address_of = &Beam.call(caller, NativeGossip.Epmd, :address_please, [~c"unknown", &1, :inet])
+    assert address_of.(~c"10.77.0.3") == {:ok, {10, 77, 0, 3}}
+    assert {:error, _} = address_of.(~c"room9")
   end
 
   for {how, function} <- [{"left", :stop_node}, {"was killed", :crash}] do
     test "a peer that #{how} is checked once, and again when it is heard", context do
-      %{there: there, one: one, other: other} = context
+      %{there: there, one: one, other: other} = pair(context)
 
       address = fn ->
         Beam.call(one, NativeGossip.Epmd, :address_please, [~c"other", ~c"10.77.0.2", :inet])
@@ -127,12 +134,6 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
       end
 
     Mesh.await(beams)
-  end
-
-  test "a node that no peer knows is left to Erlang", %{one: one} do
-    address_of = &Beam.call(one, NativeGossip.Epmd, :address_please, [~c"unknown", &1, :inet])
-    assert address_of.(~c"10.77.0.2") == {:ok, {10, 77, 0, 2}}
-    assert {:error, _} = address_of.(~c"room9")
   end
 
   test "the port of a peer that was killed while it wasn't connected is trusted until it falls silent",

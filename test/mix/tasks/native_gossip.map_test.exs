@@ -9,13 +9,17 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
 
   alias NativeGossip.ClusterMap
   alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, Mesh, OsProcess}
-  alias NativeGossip.Test.{Build, Loopback}
+  alias NativeGossip.Test.{Build, Loopback, Release}
 
   @moduletag :tmp_dir
 
   @cookie "a cookie of this test"
 
-  setup %{tmp_dir: folder} do
+  setup_all do
+    Map.put(cluster(), :build, Build.copy(Release.folder("map")))
+  end
+
+  defp cluster do
     epmd = Epmd.start_link(address: "127.0.0.1")
     port = FreePort.udp()
     config = [port: port, multicast_if: "127.0.0.1", heartbeat_interval: 200, secret: @cookie]
@@ -44,7 +48,7 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
     for beam <- [one, two], do: :ok = Beam.call(beam, Inside, :start_cluster, [topologies])
     true = Beam.call(one, Node, :connect, [plain.name])
     Mesh.await(beams)
-    %{epmd: epmd, one: one, two: two, plain: plain, build: Build.copy(folder)}
+    %{epmd: epmd, one: one, two: two, plain: plain}
   end
 
   defp map(beam, options \\ []), do: Beam.call(beam, NativeGossip, :map, [:lan, options])
@@ -113,13 +117,12 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
   end
 
   test "a stopped node is shown as one that does not answer, within the timeout, with exit status 1",
-       %{one: one, two: two} = context do
+       context do
+    %{one: one, two: two} = context = Map.merge(context, cluster())
     OsProcess.freeze(two.os_pid)
     on_exit(fn -> OsProcess.signal(two.os_pid, "CONT") end)
 
-    # The timeout applies to the healthy nodes too.
-    only_one? = &(Enum.count(&1.nodes, fn node -> node.status == :no_answer end) == 1)
-    map = Await.until("the others answer", fn -> map(one, timeout: 2_000) end, only_one?)
+    map = map(one, timeout: 2_000)
     assert %{status: :no_answer} = node_of(map, "two@127.0.0.1")
     assert [%{kind: :no_answer, nodes: ["two@127.0.0.1"]} | _] = map.findings
 
