@@ -11,12 +11,10 @@ whole? =
 # A strategy logs its last events when it stops. Later versions of ExUnit have ended the test's capture by then.
 _ = :logger.set_handler_config(:default, :level, :error)
 
-# Most tests wait for nodes of their own, so many run at the same time. No deadline is one that a busy machine misses,
-# and that of a whole test is the longest: the others say what was waited for.
+# No deadline is one that a busy machine misses. That of a whole test is the longest: the others say what was waited for.
 ExUnit.start(
   exclude: if(whole?, do: [], else: [:linux, :slow]),
   formatters: [NativeGossip.Test.Formatter],
-  max_cases: max(16, 2 * System.schedulers_online()),
   assert_receive_timeout: Patience.ms(30_000),
   timeout: Patience.ms(600_000)
 )

@@ -30,7 +30,7 @@ jobs:
           elixir: ${{ matrix.elixir }}
       - run: mix format --check-formatted
       # Root makes network namespaces for its clusters.
-      - run: sudo --preserve-env=HOME,CI env "PATH=$PATH" bin/test
+      - run: sudo --preserve-env=HOME,CI env "PATH=$PATH" bin/test --all
 
   check:
     runs-on: ubuntu-24.04

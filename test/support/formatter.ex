@@ -1,6 +1,6 @@
 defmodule NativeGossip.Test.Formatter do
   @moduledoc """
-  ExUnit's own formatter, with three additions: the running tests whenever the output stalls, a line for each reason why
+  ExUnit's own formatter, with three additions: the oldest running test whenever the output stalls, a line for each reason why
   tests didn't run, and a command for each failed test.
 
   If `TEST_SUMMARY` names a file, the summary is appended to it, so that `bin/test` can print it when all tests have ended.
@@ -11,7 +11,7 @@ defmodule NativeGossip.Test.Formatter do
 
   alias ExUnit.CLIFormatter
 
-  @longest_silence_ms 20_000
+  @longest_silence_ms 60_000
 
   @impl true
   def init(options) do
@@ -40,17 +40,22 @@ defmodule NativeGossip.Test.Formatter do
 
   @impl true
   def handle_info(:timeout, state) do
-    IO.puts(for {_module, place} <- state.running, do: "\nStill running: #{place}")
+    oldest = state.running |> Map.values() |> Enum.sort() |> Enum.take(1)
+    IO.write(for {_since, place} <- oldest, do: "(waiting for #{Path.basename(place)})")
     {:noreply, state, @longest_silence_ms}
   end
 
   defp redirect(nil), do: true
   defp redirect(file), do: Process.group_leader(self(), File.open!(file, [:append, :utf8]))
 
-  defp track({:module_started, module}, running), do: Map.put(running, module.name, place(module))
-  defp track({:test_started, test}, running), do: Map.put(running, test.module, place(test))
+  defp track({:module_started, module}, running),
+    do: Map.put(running, module.name, started(module))
+
+  defp track({:test_started, test}, running), do: Map.put(running, test.module, started(test))
   defp track({:module_finished, module}, running), do: Map.delete(running, module.name)
   defp track(_event, running), do: running
+
+  defp started(test_or_module), do: {System.monotonic_time(), place(test_or_module)}
 
   defp place(%ExUnit.TestModule{file: file}), do: Path.relative_to_cwd(file)
   defp place(%ExUnit.Test{tags: tags}), do: "#{Path.relative_to_cwd(tags.file)}:#{tags.line}"
@@ -71,7 +76,11 @@ defmodule NativeGossip.Test.Formatter do
 
   defp note({:suite_finished, _times}, state) do
     if state.inner_loop? and state.excluded > 0 do
-      IO.puts("Left out: tests that are slow or need Linux. Run bin/test, or mix test FILE.")
+      IO.puts(
+        "Left out: #{state.excluded} tests that are slow or need Linux, such as releases and most clusters."
+      )
+
+      IO.puts("Run them with bin/test --all, or some with bin/test FILE.")
     end
 
     for {reason, count} <- Enum.frequencies(state.skipped) do

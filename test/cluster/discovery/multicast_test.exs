@@ -10,6 +10,7 @@ defmodule NativeGossip.Cluster.Discovery.MulticastTest do
 
   @group {233, 252, 1, 32}
 
+  @tag :smoke
   test "hosts that share a secret become a full mesh, and one without it reads nothing",
        %{network: network} do
     [stranger | beams] = Lan.beams(network, 1..3)

@@ -20,6 +20,7 @@ defmodule NativeGossip.Cluster.Discovery.OutagesTest do
     Mesh.await(beams)
   end
 
+  @tag :smoke
   test "a node that can only dial finds its peer after each restart", %{network: network} do
     [open, closed] = Enum.map(1..2, &Lan.host(network, &1))
     Filter.refuse_connections(closed)
@@ -30,7 +31,7 @@ defmodule NativeGossip.Cluster.Discovery.OutagesTest do
       beam = Lan.beam(closed)
       Lan.join(beam, @default)
       Mesh.await([peer, beam])
-      Beam.kill(beam)
+      Beam.crash(beam)
       Mesh.await_none([peer])
     end
   end

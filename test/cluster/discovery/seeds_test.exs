@@ -16,6 +16,7 @@ defmodule NativeGossip.Cluster.Discovery.SeedsTest do
     {:ok, hosts: hosts}
   end
 
+  @tag :smoke
   test "without multicast, the seeds of one node connect all nodes", %{hosts: hosts} do
     beams = [first | others] = beams(hosts)
     deaf(others)
