@@ -25,34 +25,34 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
     line
   end
 
-  test "opening a firewall in the manual's order costs no connection", %{network: network} do
-    [walled | open] = Enum.map(1..3, &Lan.host(network, &1))
+  test "the manual opens a firewall for connections first, and then for heartbeats", %{
+    network: network
+  } do
+    # Dials to the walled node hang. If one timed out just as another got through, `global` would cut a connection.
+    flags = ~w(-kernel net_setuptime 120) ++ Firewall.pinned_ports()
+    join = &(&1 |> Lan.room(args: flags) |> Lan.child(port: 4000, heartbeat_interval: 300))
 
+    [walled | open] = Enum.map(1..3, &Lan.host(network, &1))
     Firewall.close(walled, [:input])
-    [one, _other] = healthy = Enum.map(open, &start(&1, port: 4000))
+    [one, _other] = healthy = Enum.map(open, join)
     Global.await_sync(healthy)
     Lan.count_losses(one)
 
-    ports = Firewall.pinned_ports()
-
-    join = fn ->
-      walled |> Lan.room(args: ports) |> Lan.child(port: 4000, heartbeat_interval: 300)
-    end
-
-    new = join.()
+    new = join.(walled)
     assert await_finding(new, :warning, :no_echo) =~ ~r/TCP.*first.*UDP port 4000/
     assert "#{Lan.doctor(Lan.beam(walled, name: nil), config: [port: 4000])}" =~ "UDP port 4000"
 
-    for rule <- Firewall.rules() do
-      Firewall.run(walled, [String.replace(rule, "45892", "4000")])
-      Lan.await_heartbeats(new, 3)
-    end
-
+    rules = Enum.map(Firewall.rules(), &String.replace(&1, "45892", "4000"))
+    {before_udp, rest} = Enum.split_while(rules, &(not String.contains?(&1, "udp")))
+    Firewall.run(walled, before_udp)
     Global.await_sync([new | healthy])
+
+    Firewall.run(walled, rest)
+    Await.until("it hears itself", fn -> Lan.warnings(new) end, &(:no_echo not in &1))
     assert Lan.losses(one) == []
 
     Beam.stop(new)
-    Global.await_sync([join.() | healthy])
+    Global.await_sync([join.(walled) | healthy])
     assert Enum.uniq(Lan.losses(one)) == [new.name]
   end
 
