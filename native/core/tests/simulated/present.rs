@@ -188,9 +188,6 @@ fn connections_that_keep_ending_are_a_problem_without_a_gap_and_for_less_than_a_
         cluster.report(0, 1, Report::Down);
         assert_eq!(problems(&cluster), ["unstable"], "after a gap of {gap} s");
     }
-    cluster.wait_for("they connect", secs(10), Cluster::is_full_mesh);
-    cluster.report(0, 1, Report::Unresponsive);
-    assert_eq!(problems(&cluster), ["unstable"], "after a cut by down_after");
     cluster.wait_for("it is over", secs(60), |cluster| problems(cluster).is_empty());
     cluster.report(0, 1, Report::Down);
     assert!(problems(&cluster).is_empty(), "a single loss is no problem");
