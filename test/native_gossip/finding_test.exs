@@ -131,10 +131,20 @@ defmodule NativeGossip.FindingTest do
     assert String.starts_with?("#{finding}", shown)
   end
 
-  defp codes(status) do
+  defp findings(status, changes) do
     status = struct(Status, [interval_ms: 5_000, faults: [], counters: %{cluster: 0}] ++ status)
     facts = %{failing: %{}, problems: [], hidden: [], twin: nil, alone?: true, setup: %Setup{}}
-    Enum.map(Rules.of_topology(status, facts, []), & &1.code)
+    Rules.of_topology(status, Enum.into(changes, facts), [])
+  end
+
+  defp codes(status), do: Enum.map(findings(status, []), & &1.code)
+
+  test "a connection that keeps ending only waits for its probe if one will come" do
+    failing = %{"b@h" => %{problem: :unstable, peer: %{name: "b@h"}, probe: nil}}
+    with_probes = &findings([last_refused: %{}], failing: failing, alone?: false, probes?: &1)
+    assert with_probes.(true) == []
+    assert [%{code: :unstable, level: :warning, seen: seen}] = with_probes.(false)
+    assert seen =~ "no lasting connection to :b@h"
   end
 
   test "a refusal is a finding while it lasts, and explains why no node is heard" do

@@ -23,7 +23,8 @@ defmodule NativeGossip.Diagnosis.Rules do
           hidden: [String.t()],
           twin: %{source: Status.socket_address(), waiting: boolean} | nil,
           setup: Setup.t(),
-          alone?: boolean
+          alone?: boolean,
+          probes?: boolean
         }
 
   # The most findings about hidden nodes. The core has the same limit for each of its problems.
@@ -87,7 +88,11 @@ defmodule NativeGossip.Diagnosis.Rules do
 
   # `probe` is nil until a probe has looked for the cause. An unstable connection isn't reported before that: the core can't
   # see who ends it, and it may only be `global` cutting a healthy one because of another pair.
-  defp of_connection(%{probe: nil, problem: :unstable}, _facts), do: []
+  defp of_connection(%{probe: nil, problem: :unstable}, %{probes?: true}), do: []
+
+  defp of_connection(%{probe: nil, problem: :unstable, peer: %{name: name}}, facts) do
+    [Evidence.name_connection(Finding.new(:unstable, [node: name], facts.setup))]
+  end
 
   defp of_connection(%{probe: nil, peer: %{name: name}}, facts) do
     {_proven, said} = Causes.last_attempt(name)

@@ -99,7 +99,8 @@ defmodule NativeGossip.Diagnosis.Snapshot do
       hidden: reading.hidden,
       twin: fields.twin,
       setup: setup,
-      alone?: fields.heard == 0
+      alone?: fields.heard == 0,
+      probes?: options.probe
     }
 
     peers =
