@@ -27,8 +27,7 @@ defmodule NativeGossip.Diagnosis.Caveats do
       ~S|To keep two clusters apart, give each its own port (see "Changing a running cluster" in the manual)|
 
   @spec counts_others() :: String.t()
-  def counts_others,
-    do: "The option `nodes` counts the other nodes, so leave this one out"
+  def counts_others, do: "The option `nodes` only counts the other nodes"
 
   @doc "Heartbeats and epmd name the port that a node has inside its container."
   @spec same_number() :: String.t()

@@ -100,7 +100,7 @@ defmodule NativeGossip.Diagnosis.Table do
     {:name_unresolved, :warning, "this host can't resolve {host}: {reason}", @by_dns},
     {:family, :warning,
      "this node dials over {family}, and {host} has no such address that it can use",
-     "If it belongs to this cluster, start all nodes with -proto_dist inet6_{transport}. #{splits()}"},
+     "If it belongs to this cluster, start all nodes with -proto_dist inet6_{transport}. #{splits()}. #{keep_apart()}"},
     {:name_loopback, :warning,
      "its heartbeats come from {heard_from}, but its name leads to the loopback, and {obstacle}",
      @by_dns},

@@ -185,7 +185,7 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
       ~r/same (secret|cookie|cluster|kind|one|-erl)|node's secret|both nodes|allow\/1|PORT=/
 
     # `local_only` is about no other node.
-    for {_setup, code, fix} <- all, code != :local_only, fix =~ agreeing do
+    for {_setup, code, fix} <- all, code != :local_only, code == :family or fix =~ agreeing do
       assert fix =~ ~r/belongs? to|of this cluster/
     end
 
