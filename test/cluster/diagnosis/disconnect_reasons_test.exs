@@ -1,5 +1,5 @@
 defmodule NativeGossip.Cluster.Diagnosis.DisconnectReasonsTest do
-  # A stop only waits 80 ms for its goodbye, so no other cluster runs meanwhile.
+  # A stop only waits 80 ms for its goodbye, so the other tests of clusters pause meanwhile.
   use NativeGossip.Test.LanCase, async: false
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Network}

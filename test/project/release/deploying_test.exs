@@ -39,7 +39,7 @@ for way <- [:topology, :child] do
         Release.await_output(first, "joined")
         refute Deployment.ready?(one)
         staying = Deployment.start(other)
-        assert_quiet_start([first, staying])
+        assert_quiet_start([first, staying], other)
 
         assert Deployment.deploy(one, "second") == :restart
         await_whole(other)
@@ -69,14 +69,15 @@ for way <- [:topology, :child] do
 
     defp form_and_crash([one, _other] = servers, environment) do
       [crashing, _staying] = nodes = Enum.map(servers, &Deployment.start(&1, environment))
-      assert_quiet_start(nodes)
+      assert_quiet_start(nodes, one)
       Release.signal(crashing, "KILL")
       rejoin(one, environment)
       Enum.each(servers, &await_whole/1)
     end
 
-    defp assert_quiet_start(nodes) do
+    defp assert_quiet_start(nodes, server) do
       Enum.each(nodes, &Release.await_output(&1, "connected to :my_app@room"))
+      await_whole(server)
       refute Enum.map_join(nodes, &Release.output/1) =~ "[warning]"
     end
 
