@@ -4,7 +4,7 @@ defmodule NativeGossip.FindingTest do
 
   alias NativeGossip.{Doctor, Events, Finding, Native, Options, Probe, Status}
   alias NativeGossip.ClusterMap.Reports
-  alias NativeGossip.Diagnosis.{Rules, Table}
+  alias NativeGossip.Diagnosis.{Causes, Rules, Table}
   alias NativeGossip.Topology.{Setup, Throttle}
 
   @ip {10, 0, 0, 6}
@@ -139,12 +139,20 @@ defmodule NativeGossip.FindingTest do
 
   defp codes(status), do: Enum.map(findings(status, []), & &1.code)
 
-  test "a connection that keeps ending only waits for its probe if one will come" do
-    failing = %{"b@h" => %{problem: :unstable, peer: %{name: "b@h"}, probe: nil}}
-    with_probes = &findings([last_refused: %{}], failing: failing, alone?: false, probes?: &1)
-    assert with_probes.(true) == []
-    assert [%{code: :unstable, level: :warning, seen: seen}] = with_probes.(false)
-    assert seen =~ "no lasting connection to :b@h"
+  test "without probes, Erlang's own words explain a connection that keeps ending" do
+    failing = %{"cut@h" => %{problem: :unstable, peer: %{name: "cut@h"}, probe: nil}}
+    findings = &findings([last_refused: %{}], failing: &1, alone?: false, probes?: &2)
+    assert findings.(failing, true) == []
+
+    Causes.put("cut@h", :ending, :connection_closed)
+    assert [%{code: :unstable, level: :warning, seen: seen}] = findings.(failing, false)
+    assert seen =~ "no lasting connection to :cut@h"
+
+    Causes.put("cut@h", :global, true)
+    assert [%{code: :kept_apart, level: :warning}] = findings.(failing, false)
+
+    the_cause = %{"far@h" => %{problem: :unreachable, peer: %{name: "far@h"}, probe: nil}}
+    assert [%{code: :not_connected}] = findings.(Map.merge(failing, the_cause), false)
   end
 
   test "a refusal is a finding while it lasts, and explains why no node is heard" do

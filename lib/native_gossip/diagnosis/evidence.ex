@@ -8,14 +8,6 @@ defmodule NativeGossip.Diagnosis.Evidence do
   alias NativeGossip.Options.Address
   alias NativeGossip.Output.Words
 
-  @doc "Begins a finding's text with the connection that it is about."
-  @spec name_connection(Finding.t()) :: Finding.t()
-  def name_connection(%Finding{code: code, facts: %{node: node}} = finding) do
-    ending? = code in [:unstable, :disconnected, :kept_apart]
-    missing = if ending?, do: "no lasting connection", else: "no connection"
-    %{finding | seen: "#{missing} to #{Words.node_name(node)}: #{finding.seen}"}
-  end
-
   @doc "Adds what is known about the attempt to a finding's text, in parentheses."
   @spec append(Finding.t()) :: Finding.t()
   def append(%Finding{facts: facts} = finding) do

@@ -91,7 +91,7 @@ defmodule NativeGossip.Diagnosis.Rules do
   defp of_connection(%{probe: nil, problem: :unstable}, %{probes?: true}), do: []
 
   defp of_connection(%{probe: nil, problem: :unstable, peer: %{name: name}}, facts) do
-    [Evidence.name_connection(Finding.new(:unstable, [node: name], facts.setup))]
+    of_probe(Probe.without_steps(String.to_atom(name)), facts.failing, facts.setup)
   end
 
   defp of_connection(%{probe: nil, peer: %{name: name}}, facts) do
