@@ -172,22 +172,17 @@ defmodule NativeGossip.OtpTest do
     assert (offered &&& mandatory) == mandatory
   end
 
-  test "a blocked global expects no node", context do
-    [a, b] = Enum.map(~w(a b), &start(context, &1))
-    assert connect(a, b)
-    Await.until("it is expected", fn -> global(a, :expects?, [b.name]) end, & &1)
-
-    :ok = Beam.call(a, :sys, :suspend, [:global_name_server])
-    refute global(a, :expects?, [b.name])
-  end
-
-  test "global tells which nodes it expects, and which connections were lost", context do
+  test "global tells which nodes it expects unless it is blocked, and which were lost", context do
     [a, b, c] = Enum.map(~w(a b c), &start(context, &1))
     refute global(a, :expects?, [b.name])
 
     assert connect(a, b) and connect(a, c) and connect(b, c)
     for beam <- [a, b, c], do: :ok = Beam.call(beam, :global, :sync, [])
     assert global(a, :expects?, [b.name])
+
+    :ok = Beam.call(a, :sys, :suspend, [:global_name_server])
+    refute global(a, :expects?, [b.name])
+    :ok = Beam.call(a, :sys, :resume, [:global_name_server])
 
     true = Beam.call(b, Node, :disconnect, [c.name])
     losses = Await.until("a loss is reported", fn -> global(a, :losses, []) end, &(&1 != []))

@@ -16,7 +16,8 @@ defmodule NativeGossip.Cluster.Discovery.TwinsTest do
     %{old: old, new: new, others: others}
   end
 
-  test "the newer one says for whom it waits, and harms no other node", %{new: new} = context do
+  test "the newer one says for whom it waits, harms no node, and takes over after a goodbye",
+       %{new: new} = context do
     Lan.await_heartbeats(new, 30)
 
     # Its application calls the peers.
@@ -31,23 +32,19 @@ defmodule NativeGossip.Cluster.Discovery.TwinsTest do
           assert(
             {Lan.losses(other), Lan.warnings(other), Lan.lines(other, :warning)} == {[], [], []}
           )
+
+    Beam.call(context.old, NativeGossip, :drain, [:lan])
+    await_takeover([new | context.others])
   end
 
-  for ending <- [:goodbye, :kill] do
-    test "it takes over without a warning after the older one's #{ending}", context do
-      if unquote(ending == :kill),
-        do: Beam.kill(context.old),
-        else: Beam.call(context.old, NativeGossip, :drain, [:lan])
+  test "it takes over without a warning after the older one is killed", context do
+    Beam.kill(context.old)
+    await_takeover([context.new | context.others])
+  end
 
-      beams = [context.new | context.others]
-      Mesh.await_answers(beams)
-
-      Await.until(
-        "no warning is left",
-        fn -> Enum.flat_map(beams, &Lan.warnings/1) end,
-        &(&1 == []),
-        within: 20_000
-      )
-    end
+  defp await_takeover(beams) do
+    Mesh.await_answers(beams)
+    warnings = fn -> Enum.flat_map(beams, &Lan.warnings/1) end
+    Await.until("no warning is left", warnings, &(&1 == []), within: 20_000)
   end
 end

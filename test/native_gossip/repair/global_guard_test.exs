@@ -148,24 +148,18 @@ end
 defmodule NativeGossip.Repair.GlobalGuardTest.Busy do
   use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
-  for churn? <- [false, true] do
-    test "one lost name among many is found, #{if churn?, do: "with", else: "without"} churn", %{
-      epmd: epmd
-    } do
-      [owner, other] = beams = for name <- ~w(a b), do: start(epmd, name)
-      for name <- [:singleton | Enum.to_list(1..200)], do: :yes = register(owner, name)
-      connect(owner, other)
-      await_sync(beams)
-      :ok = Beam.call(other, GenServer, :call, [:global_name_server, {:unregister, :singleton}])
+  test "one lost name among many is found while others come and go", %{epmd: epmd} do
+    [owner, other] = beams = for name <- ~w(a b), do: start(epmd, name)
+    for name <- [:singleton | Enum.to_list(1..200)], do: :yes = register(owner, name)
+    connect(owner, other)
+    await_sync(beams)
+    :ok = Beam.call(other, GenServer, :call, [:global_name_server, {:unregister, :singleton}])
+    Beam.call(owner, Kernel, :spawn, [NativeGossip.Test.Global, :churn, []])
 
-      if unquote(churn?),
-        do: Beam.call(owner, Kernel, :spawn, [NativeGossip.Test.Global, :churn, []])
-
-      guard(owner)
-      assert await_owner(beams, :singleton) == [owner.name]
-      await_rest([owner])
-      assert repairs([owner]) == 1
-    end
+    guard(owner)
+    assert await_owner(beams, :singleton) == [owner.name]
+    await_rest([owner])
+    assert repairs([owner]) == 1
   end
 
   test "a repair gets the lock although a third node keeps taking it", %{epmd: epmd} do

@@ -249,17 +249,14 @@ defmodule NativeGossip.Repair.SettledTest.Healthy do
     assert start_child(new, 60_000) == :ignore
   end
 
-  test "a peer that lacks this node's names doesn't hold it up", context do
-    join(context)
-    Global.drop_names(context.new, context.owner)
-    refute names_missing?(context.owner, 60_000)
-  end
-
-  test "it also works while the application is stopped", %{new: new, owner: owner} = context do
+  test "it works while the application is stopped, and only the node that lacks names waits",
+       %{new: new, owner: owner} = context do
     :ok = Beam.call(new, Application, :stop, [:native_gossip])
     join(context)
     refute names_missing?(new, 60_000)
+
     Global.drop_names(new, owner)
     assert names_missing?(new, 200)
+    refute names_missing?(owner, 60_000)
   end
 end
