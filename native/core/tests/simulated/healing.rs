@@ -241,6 +241,40 @@ fn what_cannot_be_healed_is_tried_ever_more_rarely_and_logged_rarely() {
     }
 }
 
+/// A cluster in which each host's firewall has admitted only the other hosts for a minute.
+fn without_own_heartbeats(size: usize, seed: u64) -> Cluster {
+    let mut cluster = settled(size, seed);
+    cluster.hosts.iter_mut().for_each(|host| host.interfaces[ETH0].drops_own = true);
+    cluster.pass(secs(60));
+    cluster
+}
+
+#[test]
+fn a_node_that_hears_peers_but_not_itself_rejoins_ever_more_rarely() {
+    for seed in SEEDS {
+        let mut cluster = without_own_heartbeats(3, seed);
+        cluster.pass(secs(540));
+        let rejoins = left(&cluster, 0);
+        assert!(rejoins <= 9, "seed {seed}: {rejoins} rejoins in ten minutes");
+        assert_eq!(cluster.faults(0), [("no_echo", true)], "seed {seed}");
+
+        cluster.hosts[0].interfaces[ETH0].drops_own = false;
+        cluster.wait_for("the fault is over", GAP, |cluster| {
+            cluster.faults(0).contains(&("no_echo", false))
+        });
+    }
+}
+
+#[test]
+fn nodes_that_hear_peers_but_not_themselves_hardly_send_more_heartbeats() {
+    let mut cluster = without_own_heartbeats(100, 1);
+    let before = cluster.sent();
+    cluster.pass(secs(60));
+    // A healthy cluster of this size sends 40.
+    let per_second = (cluster.sent() - before) / 60;
+    assert!(per_second <= 60, "{per_second} heartbeats a second");
+}
+
 #[test]
 fn a_socket_that_gets_nothing_from_its_groups_misses_nothing() {
     let deaf = Plan { hears_groups: false, ..Plan::default() };

@@ -22,7 +22,7 @@ use crate::{
 /// We are deaf once this many heartbeats in a row haven't returned.
 pub(super) const UNRETURNED: u32 = 3;
 
-/// Pauses between attempts to heal a membership, until something is heard again.
+/// Pauses between attempts to heal a membership, until its symptom is gone.
 const REJOIN: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(120));
 
 /// Why a membership seems to be lost.
@@ -146,7 +146,11 @@ impl Membership {
     /// A node of another host was heard.
     pub(super) fn heard(&mut self, now: Time, node: &NodeName, is_expected: bool) {
         self.heard_at = Some(now);
-        self.rejoin = REJOIN;
+        // A firewall may admit other hosts but not our own packets. Rejoining doesn't cure that,
+        // so while we are deaf, only our own heartbeat resets the pauses.
+        if !self.is_deaf {
+            self.rejoin = REJOIN;
+        }
         if is_expected || self.witness.is_none() {
             self.witness = Some(node.clone());
         }
