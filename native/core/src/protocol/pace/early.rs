@@ -2,6 +2,8 @@
 //!
 //! Answers and bursts share one budget, so they can never cause a storm. It is a token bucket whose refill time grows
 //! with the cluster. An answer costs one token, and so does a whole burst, after its last heartbeat.
+//! A burst that further requests prolong pays for every four heartbeats, and pauses if the bucket
+//! is empty.
 //!
 //! The tokens aren't counted. The bucket stores when it will be full again, and each token that is taken moves that time
 //! by one refill time.
@@ -39,6 +41,8 @@ pub(super) struct Early {
     due: Option<Time>,
     /// Heartbeats that are left, including the one that is due.
     left: u8,
+    /// Early heartbeats that were sent since the last token was taken.
+    unpaid: u8,
     /// When the last early heartbeat was sent.
     sent_at: Time,
     /// When the budget is full again.
@@ -54,6 +58,7 @@ impl Early {
     pub(super) fn restart(&mut self, now: Time) {
         self.due = Some(now);
         self.left = BURST;
+        self.unpaid = 0;
         self.full_at = Time::ZERO;
     }
 
@@ -80,17 +85,26 @@ impl Early {
             // This scheduled heartbeat serves as the pending answer. A burst with more heartbeats left goes on.
             self.due = None;
             self.left = 0;
+            self.pay(now, slot);
         }
     }
 
-    /// The early heartbeat was sent. Schedules the next one of a burst, or takes the token after the last one.
+    /// The early heartbeat was sent. Pays if that is due, and schedules the next one of a burst.
     fn advance(&mut self, now: Time, slot: Duration, rng: &mut impl Rng) {
         self.sent_at = now;
         self.left = self.left.saturating_sub(1);
-        if self.left > 0 {
-            self.due = Some(now + BURST_GAP + random_below(rng, BURST_SPREAD));
-        } else {
-            self.due = None;
+        self.unpaid += 1;
+        let mut earliest = now;
+        if self.left == 0 || self.unpaid == BURST {
+            self.pay(now, slot);
+            earliest = self.allowed_at(now, slot);
+        }
+        self.due = (self.left > 0).then(|| earliest + BURST_GAP + random_below(rng, BURST_SPREAD));
+    }
+
+    /// Takes one token for the unpaid heartbeats, if there are any.
+    fn pay(&mut self, now: Time, slot: Duration) {
+        if std::mem::take(&mut self.unpaid) > 0 {
             self.full_at = self.full_at.max(now) + refill(slot);
         }
     }
@@ -99,4 +113,51 @@ impl Early {
 /// The time in which the budget gains a token. A refill time of four slots limits sustained answers to a quarter of the cluster's rate.
 fn refill(slot: Duration) -> Duration {
     SHORTEST_REFILL.max(4 * slot)
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{SeedableRng, rngs::StdRng};
+
+    use super::*;
+
+    /// Makes random requests for five minutes, and returns when the early heartbeats were sent.
+    fn sent_after_random_requests(slot: Duration, rng: &mut StdRng) -> Vec<Time> {
+        let longest_pause = Duration::from_millis(10) + random_below(rng, Duration::from_secs(2));
+        let (mut early, mut now, mut sent) = (Early::default(), Time::ZERO, Vec::new());
+        early.restart(now);
+        while now < Time::after(Duration::from_secs(300)) {
+            now += random_below(rng, longest_pause);
+            while let Some(due) = early.due().filter(|due| *due <= now) {
+                early.sent(due, slot, rng);
+                sent.push(due);
+            }
+            match rng.next_u32() % 3 {
+                0 => early.request(early.allowed_at(now, slot), BURST),
+                1 => early.request(early.allowed_at(now, slot), 1),
+                // A scheduled heartbeat, which may stand in for the last one of a burst.
+                _ if early.due().is_none_or(|due| now < due) => early.sent(now, slot, rng),
+                _ => {}
+            }
+        }
+        sent
+    }
+
+    #[test]
+    fn no_sequence_of_requests_exceeds_the_budget() {
+        for seed in 0..300 {
+            let mut rng = StdRng::seed_from_u64(seed);
+            // The slots of 2, 100, 1,000 and 10,000 nodes.
+            let slot = Duration::from_millis([10, 500, 5_000, 50_000][seed as usize % 4]);
+            let saved_up = CAPACITY.min(LONGEST_CREDIT.div_duration_f64(refill(slot)) as u32 + 1);
+            let sent = sent_after_random_requests(slot, &mut rng);
+            for (first, began) in sent.iter().enumerate() {
+                for (count, ended) in (1..).zip(&sent[first..]) {
+                    let refilled = (*ended - *began).div_duration_f64(refill(slot)).ceil() as u32;
+                    let allowed = u32::from(BURST) * (saved_up + refilled);
+                    assert!(count <= allowed, "seed {seed}: {count} in {:?}", *ended - *began);
+                }
+            }
+        }
+    }
 }

@@ -2,7 +2,8 @@
 
 pub(crate) mod model;
 
-use native_gossip_core::Config;
+use native_gossip_core::{Config, Time, pace::Pace};
+use rand::{SeedableRng, rngs::StdRng};
 
 use self::model::{Disturbance, Newcomer, Storm, quiet_after, settled_rate};
 use crate::simulation::{Cluster, RECEIVE_LIMIT, millis, number, secs, settled};
@@ -74,4 +75,20 @@ fn nodes_that_lose_one_peer_or_half_of_them_stay_within_twice_the_budget() {
             assert!(most <= Some(400), "{size} nodes, {disturbance:?}: {seconds:?}");
         }
     }
+}
+
+#[test]
+fn bursts_that_overlap_use_up_the_budget() {
+    let (mut pace, mut rng) = (Pace::new(secs(5)), StdRng::seed_from_u64(1));
+    pace.set_size(999, 999);
+    pace.start(Time::ZERO);
+    let (mut now, mut sent) = (Time::ZERO, 0);
+    while now < Time::after(secs(600)) {
+        now = pace.due().expect("it runs");
+        pace.sent(now, &mut rng);
+        pace.burst(now, &mut rng);
+        sent += 1;
+    }
+    // At most 30 bursts at once, then one per four slots (20 s), and 120 scheduled heartbeats.
+    assert!(sent <= 4 * (30 + 30) + 120, "{sent} heartbeats in ten minutes");
 }
