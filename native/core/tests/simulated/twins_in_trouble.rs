@@ -174,3 +174,47 @@ fn a_node_that_only_hears_the_waiting_twin_counts_it_as_signed() {
     let readiness = me.node.readiness(at(me.now));
     assert_eq!((readiness.unsigned, readiness.signed), (0, vec![1]));
 }
+
+#[test]
+fn a_twin_that_gets_its_name_late_stays_out_on_a_lossy_network() {
+    let pushes = runs_with_a_push(100, |seed| {
+        let mut cluster = prepared(5, 1, seed);
+        let twin = cluster.beams[OLD].name.clone();
+        cluster.start(4, &required());
+        cluster.call(4, |node, now| node.set_identity(now, None));
+        cluster.pass(secs(6));
+        cluster.call(4, |node, now| node.set_identity(now, Some(twin)));
+        cluster.loss = 0.05;
+        cluster.pass(secs(5));
+        cluster
+    });
+    assert_eq!(pushes, 0, "of 100");
+}
+
+#[test]
+fn a_node_lets_an_older_one_dial_first_even_if_it_heard_that_before_it_had_a_name() {
+    for was_heard in [false, true] {
+        let mut old = Machine::new("old@10.0.0.1", required(), &[(2, "10.0.0.1")]);
+        let mut new = Machine::new("new@10.0.0.2", required(), &[(2, "10.0.0.2")]);
+        old.pass(secs(60));
+        new.node.set_identity(at(secs(0)), None);
+        new.pass(secs(60));
+        if was_heard {
+            let heartbeat = old.next_heartbeat();
+            new.pass(old.now - new.now);
+            new.hear("10.0.0.1", GROUP, &heartbeat);
+        }
+        new.node.set_identity(at(new.now), Some(name("new@10.0.0.2")));
+        let first = new.next_heartbeat();
+        old.pass(new.now.saturating_sub(old.now));
+        old.hear("10.0.0.2", GROUP, &first);
+        let answer = old.next_heartbeat();
+        new.hear("10.0.0.1", GROUP, &answer);
+        let began = new.now;
+        while new.node.next_announcement(at(new.now)).is_none() {
+            new.pass(millis(1));
+        }
+        let waited = new.now - began;
+        assert!(waited >= millis(500), "heard before: {was_heard}, waited {waited:?}");
+    }
+}

@@ -78,6 +78,7 @@ pub(super) enum Input {
     Heard {
         head_start: Duration,
     },
+    /// The peer has restarted, or this node has a new name.
     Restarted,
     Goodbye,
     /// Another peer has connected, so the network may be back: skip the rest of the pause.
