@@ -204,3 +204,18 @@ fn a_partition_heals_between_two_switches_that_pass_only_broadcast() {
         assert_eq!(lan.connected.len(), 12, "after an outage of {outage} s");
     }
 }
+
+#[test]
+fn the_fallback_is_accepted_if_a_second_interface_is_in_the_same_subnet() {
+    let network = NetworkConfig { broadcast_fallback: true, ..Plan::default().network };
+    let mut peer = Machine::with("peer@there", required(), &[(2, "10.0.0.2")], &network);
+    let packet = peer.next_packet(|packet| packet.by.is_none());
+    // Interface 2 has the route. The other one has a higher index, and then a lower one.
+    for other in [3, 1] {
+        let addresses = [(other, "10.0.0.11"), (2, "10.0.0.1")];
+        let mut me = Machine::with("me@here", required(), &addresses, &network);
+        me.pass(secs(1));
+        let received = me.hear("10.0.0.2", ip("10.0.0.255"), &packet);
+        assert!(matches!(received, Some(Received::Peer(_))), "index {other}: {received:?}");
+    }
+}

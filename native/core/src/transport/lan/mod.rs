@@ -299,8 +299,8 @@ impl Lan {
 
     /// Whether `host` is in a subnet of one of the chosen interfaces.
     pub(super) fn covers(&self, host: IpAddr) -> bool {
-        let Some(subnet) = self.scan.subnet(host) else { return false };
-        self.memberships().iter().any(|membership| membership.interface().index == subnet.index)
+        let is_near = |it: &Membership| self.scan.is_on_link(host, it.interface().index);
+        self.memberships().iter().any(is_near)
     }
 
     /// The chosen interfaces, and those that are missing. `falls_back_to` says whether a broadcast address is in use.

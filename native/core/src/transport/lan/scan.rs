@@ -13,10 +13,10 @@ pub(crate) struct Scan {
 
 /// An IPv4 subnet that this host is in. `host_mask` is the first field, so that subnets are ordered by their size.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Subnet {
+struct Subnet {
     host_mask: u32,
     /// The index of its interface.
-    pub(super) index: u32,
+    index: u32,
     broadcast: Ipv4Addr,
 }
 
@@ -74,8 +74,15 @@ impl Scan {
         }
     }
 
+    /// Whether this interface is in the smallest subnet that contains the address. Several
+    /// interfaces may be, such as a laptop's Ethernet and Wi-Fi.
+    pub(super) fn is_on_link(&self, address: IpAddr, index: u32) -> bool {
+        let Some(subnet) = self.subnet(address) else { return false };
+        self.addresses.iter().any(|found| Subnet::of(found) == Some(Subnet { index, ..subnet }))
+    }
+
     /// The smallest of this host's subnets that contains the address.
-    pub(super) fn subnet(&self, address: IpAddr) -> Option<Subnet> {
+    fn subnet(&self, address: IpAddr) -> Option<Subnet> {
         let IpAddr::V4(address) = address else { return None };
         let subnets = self.addresses.iter().filter_map(Subnet::of);
         subnets.filter(|subnet| subnet.contains(address)).min()
