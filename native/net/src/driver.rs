@@ -109,6 +109,9 @@ impl Driver {
         let mut headers = Headers::new();
         self.node.set_identity(self.clock.now(), identity);
         self.node.set_debug(debug);
+        // Only the poller reports interface changes, and a slice that ends after one turn never
+        // sleeps in it.
+        self.network.wait(Duration::ZERO)?;
         while !self.handle.is_stopped() {
             let now = self.clock.now();
             if self.obey(now) {
@@ -171,7 +174,12 @@ impl Driver {
     ) -> Backlog {
         self.node.woke_late(now.time - self.turn_due);
         self.node.advance(now, &mut self.network);
-        let backlog = self.receive(now, headers);
+        let mut backlog = self.receive(now, headers);
+        // A goodbye may wait behind this batch. `now` stands still here, so under a flood, the
+        // receive limit ends the loop after the packets that it allows in 10 ms.
+        while backlog == Backlog::More && !self.reports.is_empty() {
+            backlog = self.receive(now, headers);
+        }
         for (peer, report) in self.reports.drain(..) {
             self.node.report(now, &peer, report);
             publish_place(&self.handle, &self.node, now, peer);
@@ -193,8 +201,8 @@ impl Driver {
         }
         match self.network.receive(&mut self.receiver, headers, self.node.receive_budget()) {
             Ok(has_more) => {
-                for (meta, datagram) in self.receiver.datagrams() {
-                    let received = self.node.receive(now, &mut self.network, meta, datagram);
+                for (meta, datagram) in self.receiver.take_datagrams() {
+                    let received = self.node.receive(now, &mut self.network, &meta, datagram);
                     if let Some(Received::Peer(heartbeat) | Received::Copy(heartbeat)) = received {
                         publish_place(&self.handle, &self.node, now, heartbeat.node);
                     }

@@ -5,8 +5,8 @@
 //! - `join_v4(socket, group, interface)` and `leave_v4`; IPv6 is the same everywhere
 //! - `is_membership_limit(error)`: whether a join failed because the socket has joined as often as it may
 //! - `send_by(socket, interface, packet, target)`
-//! - `Receiver`: `receive(socket, headers, most)` returns whether there may be more datagrams; `datagrams()` are
-//!   those of the last call
+//! - `Receiver`: `receive(socket, headers, most)` returns whether there may be more datagrams; `take_datagrams()`
+//!   returns those of the last call, once
 //! - `Headers`: what receiving needs on the same thread
 //! - `monitor_interfaces(group, poller)`: watches an `InterfaceMonitor` that reports changes, if the system can
 //! - `route(target)` and `interface_index(name)`: the index of an interface, if the system says
@@ -117,8 +117,10 @@ mod tests {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return (batches, metas),
                 received => received.expect("the socket is in order"),
             };
-            batches.push(receiver.datagrams().map(|(_, datagram)| datagram.len()).collect());
-            metas.extend(receiver.datagrams().map(|(meta, _)| *meta));
+            let (new_metas, lengths): (Vec<_>, Vec<_>) =
+                receiver.take_datagrams().map(|(meta, datagram)| (meta, datagram.len())).unzip();
+            batches.push(lengths);
+            metas.extend(new_metas);
             if !has_more {
                 return (batches, metas);
             }

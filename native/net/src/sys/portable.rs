@@ -122,8 +122,9 @@ impl Receiver {
         Self { buffer: vec![0; LONGEST], last: None }
     }
 
-    pub(crate) fn datagrams(&self) -> impl Iterator<Item = (&RecvMeta, &[u8])> {
-        self.last.iter().filter_map(|(meta, length)| Some((meta, self.buffer.get(..*length)?)))
+    pub(crate) fn take_datagrams(&mut self) -> impl Iterator<Item = (RecvMeta, &[u8])> {
+        let last = self.last.take().into_iter();
+        last.filter_map(|(meta, length)| Some((meta, self.buffer.get(..length)?)))
     }
 
     /// Receives one datagram. There may be more until a call finds none: on some systems, mio reports no arrivals before.

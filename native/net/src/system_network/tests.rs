@@ -6,7 +6,7 @@ use std::{
 use native_gossip_core::InterfaceSelection;
 
 use super::*;
-use crate::test_support::{DEADLINE, free_port};
+use crate::test_support::{DEADLINE, flush_loopback, free_port};
 
 fn network(loopback: IpAddr) -> SystemNetwork {
     let group: IpAddr = match loopback {
@@ -58,4 +58,23 @@ fn an_error_names_the_seed_that_is_not_reached_and_prevents_no_heartbeat_to_othe
         }
         assert!(network.next_call_error().is_none());
     }
+}
+
+#[test]
+fn a_datagram_is_only_given_out_once_even_if_the_socket_closes() {
+    let mut network = network(Ipv4Addr::LOCALHOST.into());
+    network.config.port = free_port();
+    network.open().expect("a free port");
+    let sender = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a socket");
+    sender.send_to(b"heartbeat", network.config.bind_address()).expect("sent");
+    flush_loopback();
+
+    let (mut receiver, mut headers) = (Receiver::new(), Headers::new());
+    let mut receive = |network: &SystemNetwork| {
+        network.receive(&mut receiver, &mut headers, 8).expect("no error");
+        receiver.take_datagrams().count()
+    };
+    assert_eq!(receive(&network), 1);
+    network.close();
+    assert_eq!(receive(&network), 0);
 }

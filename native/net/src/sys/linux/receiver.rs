@@ -51,9 +51,9 @@ impl Receiver {
         Self { buffers, received: Vec::with_capacity(BATCH) }
     }
 
-    pub(crate) fn datagrams(&self) -> impl Iterator<Item = (&RecvMeta, &[u8])> {
-        let filled = self.received.iter().zip(self.buffers.chunks_exact(BUFFER));
-        filled.filter_map(|((meta, length), buffer)| Some((meta, buffer.get(..*length)?)))
+    pub(crate) fn take_datagrams(&mut self) -> impl Iterator<Item = (RecvMeta, &[u8])> {
+        let filled = self.received.drain(..).zip(self.buffers.chunks_exact(BUFFER));
+        filled.filter_map(|((meta, length), buffer)| Some((meta, buffer.get(..length)?)))
     }
 
     pub(crate) fn receive(

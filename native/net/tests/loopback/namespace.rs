@@ -1,0 +1,65 @@
+//! Tests that change the interfaces. Each runs in a network namespace of its own.
+
+use std::{
+    env,
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
+
+use native_gossip_core::{Config, Event, NodeName};
+use native_gossip_net::Driver;
+
+use crate::support::multicast;
+
+/// Runs `body` in a new network namespace, by starting the calling test again in one.
+fn in_own_namespace(body: fn()) {
+    if env::var_os("IN_OWN_NAMESPACE").is_some() {
+        ip("link set lo up");
+        return body();
+    }
+    let unshare = || {
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", "--net"]).env("IN_OWN_NAMESPACE", "true");
+        command
+    };
+    if !unshare().args(["ip", "link"]).output().is_ok_and(|output| output.status.success()) {
+        let is_required = env::var("FAIL_ON_SKIP").is_ok_and(|value| value == "true");
+        assert!(!is_required, "this test needs ip, and the right to make namespaces");
+        return;
+    }
+    let (program, test) = (env::current_exe().expect("its path"), thread::current());
+    let output = unshare().arg(program).args(["--exact", test.name().expect("a name")]).output();
+    let printed = String::from_utf8_lossy(&output.expect("it starts").stdout).into_owned();
+    assert!(printed.contains("ok. 1 passed"), "{printed}");
+}
+
+fn ip(arguments: &str) {
+    let status = Command::new("ip").args(arguments.split(' ')).status();
+    assert!(status.expect("ip starts").success(), "ip {arguments}");
+}
+
+/// A loop polls with such slices if it has the last free scheduler.
+#[test]
+fn slices_of_zero_notice_that_an_address_is_replaced() {
+    in_own_namespace(|| {
+        ip("address add 192.0.2.1/32 dev lo");
+        let (mut driver, _handle) = Driver::new(Config::default(), multicast()).expect("a poller");
+        let mut serve = || {
+            thread::sleep(Duration::from_millis(10));
+            let name = NodeName::parse("a@127.0.0.1").ok();
+            driver.serve(name, false, Duration::ZERO, |_| {}).expect("it works")
+        };
+        // A node scans when it starts, again after 2 s, and then only every 30 s. So from then on,
+        // only the system's notification can show the change in time.
+        let began = Instant::now();
+        while began.elapsed() < Duration::from_millis(2_500) {
+            serve();
+        }
+        ip("address del 192.0.2.1/32 dev lo");
+        ip("address add 192.0.2.2/32 dev lo");
+        while !serve().iter().any(|event| matches!(event, Event::AddressesReplaced(_))) {
+            assert!(began.elapsed() < Duration::from_secs(25), "it waits for the next scan");
+        }
+    });
+}
