@@ -4,7 +4,7 @@ defmodule NativeGossip.Dev.Everyday do
 
   The tests compare the outcomes, and `bin/bench everyday` the times.
   """
-  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Namespace, OsProcess, Tls}
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace, OsProcess, Tls}
   alias NativeGossip.Dev.Everyday.Actions
   alias NativeGossip.Dev.Network.Host
 
@@ -176,7 +176,7 @@ defmodule NativeGossip.Dev.Everyday do
 
   defp stop(beam) do
     Process.unlink(beam.peer)
-    :ok = Beam.call(beam, Inside, :stop_node, [])
+    :ok = Beam.call(beam, :init, :stop, [])
   end
 
   defp await_end(beam) do

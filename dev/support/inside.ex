@@ -40,7 +40,31 @@ defmodule NativeGossip.Dev.Inside do
   def start_application(children) do
     {:ok, supervisor} = Supervisor.start_link(children, strategy: :one_for_one)
     Process.unlink(supervisor)
-    :ok
+    stop_with_vm(supervisor)
+  end
+
+  # After SIGTERM, the VM stops its applications before it kills all other processes. So an
+  # application stands in for the supervisor, and stops it. Starting the children in a real one
+  # would log a failed start as a crash, and give them that application's name as a default.
+  defp stop_with_vm(supervisor) do
+    name = :"application_#{System.unique_integer([:positive])}"
+    :ok = :application.load({:application, name, mod: {__MODULE__, supervisor}})
+    :application.start(name)
+  end
+
+  @doc false
+  @spec start(:normal, supervisor :: pid) :: {:ok, pid, pid}
+  def start(:normal, supervisor) do
+    {:ok, empty} = Supervisor.start_link([], strategy: :one_for_one)
+    {:ok, empty, supervisor}
+  end
+
+  @doc false
+  @spec stop(supervisor :: pid) :: :ok
+  def stop(supervisor) do
+    if Process.alive?(supervisor),
+      do: Supervisor.stop(supervisor, :shutdown, :infinity),
+      else: :ok
   end
 
   @doc """
@@ -90,13 +114,6 @@ defmodule NativeGossip.Dev.Inside do
       {:parent, application_supervisor} = Process.info(cluster_supervisor, :parent)
       Supervisor.stop(application_supervisor)
     end)
-  end
-
-  @doc "Stops the node as SIGTERM does: first its application, then the VM."
-  @spec stop_node :: :ok
-  def stop_node do
-    :ok = stop_application()
-    :init.stop()
   end
 
   @doc "The strategy's process, or nil between its end and its restart."

@@ -22,7 +22,7 @@ defmodule NativeGossip.Epmd do
   @version 6
 
   # In ms. The application controller doesn't answer while it stops an application. It still changes the setting
-  # afterwards, so there is no need to wait for it.
+  # afterwards, so there is no need to wait for it. While the whole VM stops, the setting can't be changed at all.
   @controller_timeout 10
 
   @left_to_epmd ~w(start_link register_node listen_port_please port_please names)a
@@ -106,5 +106,6 @@ defmodule NativeGossip.Epmd do
     change.(timeout: @controller_timeout)
   catch
     :exit, {:timeout, _call} -> :ok
+    :exit, :terminating -> :ok
   end
 end

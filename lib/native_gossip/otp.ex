@@ -235,6 +235,14 @@ defmodule NativeGossip.Otp do
     with_duplicate(socket, &:socket.getopt_native(&1, option, size))
   end
 
+  @doc "Sets an option of a socket, also while it is closing. Does nothing if it has closed."
+  @spec put_raw_option(socket | nil, {level :: integer, option :: integer}, value :: integer) ::
+          :ok
+  def put_raw_option(socket, option, value) do
+    _set_or_gone = with_duplicate(socket, &:socket.setopt_native(&1, option, value))
+    :ok
+  end
+
   @doc "Makes a socket drop its unsent data, also while it is closing."
   @spec abort(socket | nil) :: :ok
   def abort(socket) do

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Test.Load do
   @moduledoc "Traffic on a node's connections, and work for its schedulers. An idle node hides most faults."
 
-  alias NativeGossip.Dev.{Await, Beam, Inside, Namespace, OsProcess}
+  alias NativeGossip.Dev.{Await, Beam, Namespace, OsProcess}
   alias NativeGossip.Dev.Network.Host
 
   @doc "Makes the node send up to 2 MB a second to another one, whenever they are connected."
@@ -16,6 +16,15 @@ defmodule NativeGossip.Test.Load do
     Process.sleep(10)
     send_forever(node)
   end
+
+  @doc "Makes the node send more to another one than the OS can hold."
+  @spec flood(Beam.t(), Beam.t()) :: pid
+  def flood(from, to), do: Beam.call(from, Kernel, :spawn, [__MODULE__, :send_much, [to.name]])
+
+  @doc false
+  @spec send_much(node) :: :ok | :noconnect
+  def send_much(node),
+    do: :erlang.send({:nobody, node}, :binary.copy("x", 50_000_000), [:noconnect])
 
   @doc "Runs in a node. Connects to another one, sends more than the OS takes, and disconnects 30 ms later."
   @spec visit(node) :: boolean
@@ -57,16 +66,17 @@ defmodule NativeGossip.Test.Load do
     Process.exit(pid, :kill)
   end
 
-  @doc "Waits until a socket of the node holds data that the OS doesn't take."
-  @spec await_stuck(Beam.t()) :: true
-  def await_stuck(beam) do
-    Await.until("its data is stuck", fn -> Beam.call(beam, __MODULE__, :stuck?, []) end, & &1)
+  @doc "Waits until this many sockets of the node hold data that the OS doesn't take."
+  @spec await_stuck(Beam.t(), sockets :: pos_integer) :: pos_integer
+  def await_stuck(beam, sockets \\ 1) do
+    stuck = fn -> Beam.call(beam, __MODULE__, :stuck_sockets, []) end
+    Await.until("its data is stuck", stuck, &(&1 >= sockets))
   end
 
   @doc false
-  @spec stuck?() :: boolean
-  def stuck? do
-    Enum.any?(Port.list(), fn port ->
+  @spec stuck_sockets() :: non_neg_integer
+  def stuck_sockets do
+    Enum.count(Port.list(), fn port ->
       Port.info(port, :name) == {:name, ~c"tcp_inet"} and
         match?({:queue_size, bytes} when bytes > 10_000, Port.info(port, :queue_size))
     end)
@@ -80,11 +90,11 @@ defmodule NativeGossip.Test.Load do
     Await.until("its data is dropped", sockets, &(&1 == ""))
   end
 
-  @doc "Stops the node as SIGTERM does: first its application, then the VM, which waits for all sockets to send their data."
+  @doc "Sends SIGTERM, and waits until the VM has ended. A VM first waits for its sockets to send their data."
   @spec await_stop(Beam.t()) :: false
   def await_stop(beam) do
     Process.unlink(beam.peer)
-    :ok = Beam.call(beam, Inside, :stop_node, [])
+    OsProcess.terminate(beam.os_pid)
     Await.until("it has stopped", fn -> OsProcess.alive?(beam.os_pid) end, &not/1)
   end
 end

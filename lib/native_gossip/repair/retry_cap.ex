@@ -30,6 +30,10 @@ defmodule NativeGossip.Repair.RetryCap do
 
   @untouched {0, @linux_cap}
 
+  @doc "The level and the number of the socket option `TCP_USER_TIMEOUT`."
+  @spec user_timeout() :: {6, 18}
+  def user_timeout, do: {@tcp, @user_timeout}
+
   @doc "The settings of a capped socket, or why this system gets no cap."
   @spec settings() :: {:ok, settings} | {:error, :old_kernel | :tcp_tuned}
   def settings do

@@ -7,8 +7,9 @@ defmodule NativeGossip.Repair.Sockets do
   # | is up | stays silent long after an outage | adjusts its `RetryCap` |
   # | is being ended, with TLS | blocks its sender (`Otp.ignores_exit?/1`), and with it net_kernel or the peer's next dial | kills the sender |
   # | has ended | keeps sending for a quarter of an hour, and the VM can't stop | drops the unsent data |
+  # | is in a VM that stops | can keep that VM running until it is killed | gives it a timeout |
   #
-  # The last two lose messages, so they only happen to a socket that has stopped making progress. Only Linux shows
+  # The last three lose messages, so they only happen to a socket that has stopped making progress. Only Linux shows
   # that, so elsewhere this process changes nothing.
 
   use GenServer
@@ -26,9 +27,9 @@ defmodule NativeGossip.Repair.Sockets do
   # Changes share a look. It comes this much later for each connection that it walks, between the two ticks.
   @delay_per_connection 50
 
-  # When the topology stops, this is long enough to tell a dead host from a slow one.
-  @last_wait 3_000
-  @last_tick 5
+  # The `TCP_USER_TIMEOUT` of a socket that this process can no longer look after. Linux closes it
+  # once its peer has taken no data for this long. Docker kills a VM after 10 s.
+  @last_timeout 8_000
 
   # `open` and `ended` map the sender of each connection (`Distribution.senders/0`) to what is known about it. `socket` is nil
   # for an unknown carrier, and `cap` is the process of its `RetryCap`. `due` is the time of the next look, if any.
@@ -79,18 +80,31 @@ defmodule NativeGossip.Repair.Sockets do
 
   def handle_info(_change, state), do: look_soon(state)
 
+  # A VM only ends once all its sockets have sent their data, and no process runs by then. So this
+  # leaves a timeout with the OS. Open connections only get it if the VM is stopping.
   @impl true
-  def terminate(_reason, state), do: finish(follow(state), now() + @last_wait)
+  def terminate(_reason, state) do
+    state = state |> follow() |> sweep(&dead?/1)
+    open = if Distribution.stopping?(), do: Map.values(state.open), else: []
+    Enum.each(Map.values(state.ended) ++ open, &hand_over/1)
+  end
 
-  # The VM may be about to stop, and would wait for the sockets that still send.
-  defp finish(state, deadline) do
-    state = sweep(state, &dead?/1)
+  # Linux only checks the timeout when it next tries to send. After a long stall, that may be a
+  # minute away, so such a socket is aborted instead.
+  defp hand_over(%{socket: socket, cap: cap} = connection) do
+    :ok = RetryCap.lift(cap)
 
-    if state.ended != %{} and now() < deadline do
-      Process.sleep(@last_tick)
-      finish(state, deadline)
+    case info(connection) do
+      nil -> :ok
+      info -> if stuck?(socket, info), do: Otp.abort(socket), else: set_timeout(socket)
     end
   end
+
+  # An idle socket makes no progress either, but it has no data, and its peer answers.
+  defp stuck?(socket, info),
+    do: TcpInfo.stalled?(info) and (holds_data?(socket) or TcpInfo.unanswered?(info))
+
+  defp set_timeout(socket), do: Otp.put_raw_option(socket, RetryCap.user_timeout(), @last_timeout)
 
   defp flush_nodeups do
     receive do
@@ -126,9 +140,10 @@ defmodule NativeGossip.Repair.Sockets do
 
   # A sender can only be stuck while its port holds data that the OS doesn't take.
   defp clogged?({sender, %{socket: socket}}) do
-    is_pid(sender) and socket != nil and
-      :erlang.port_info(socket.port, :queue_size) != {:queue_size, 0}
+    is_pid(sender) and socket != nil and holds_data?(socket)
   end
+
+  defp holds_data?(socket), do: :erlang.port_info(socket.port, :queue_size) != {:queue_size, 0}
 
   defp free_sender({sender, connection}) do
     info = Otp.ignores_exit?(sender) && info(connection)

@@ -97,7 +97,7 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
     assert {:error, _} = address_of.(~c"room9")
   end
 
-  for {how, function} <- [{"left", :stop_node}, {"was killed", :crash}] do
+  for {how, function} <- [{"left", :stop}, {"was killed", :crash}] do
     test "a peer that #{how} is checked once, and again when it is heard", context do
       %{there: there, one: one, other: other} = pair(context)
 
