@@ -10,7 +10,7 @@ defmodule NativeGossip.Status do
   | `unheard` | the nodes in `Node.list/0` that this one has never heard, as with one common seed. They aren't among `peers` |
   | `cluster`, `authentication` | the options of those names |
   | `repairs_off` | the [repairs](effects.md#repairs) that don't run, because no topology of this VM wants them or because they can't |
-  | `repair_limits` | why wanted repairs can't run. `:global` is off with `:application_stopped`, `:no_names` or `:unknown_otp`. A part of `:sockets` is off with `:no_tcp_info`, `:old_kernel` or `:tcp_tuned` |
+  | `repair_limits` | why wanted repairs can't run. `:global` is off with `:application_stopped`, `:no_names`, `:stopping` or `:unknown_otp`. A part of `:sockets` is off with `:no_tcp_info`, `:old_kernel` or `:tcp_tuned` |
   | `draining` | whether `NativeGossip.drain/1` was called |
   | `heartbeat_form` | `:sealed` (encrypted and signed), `:signed` or `:plain` |
   | `incarnation` | the random number that identifies this run in signed heartbeats, or nil |

@@ -164,7 +164,7 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:global_stuck, [silent: true],
      "It doesn't answer. Check whether it is frozen, cut off or short of CPU"},
     {:start_held, [missing: 0],
-     "If this lasts, look for a node that is dead, frozen or overloaded"},
+     "If this lasts, look for a node that is dead, frozen, overloaded or shutting down"},
     {:start_held, [counts_itself?: true], "#{Table.fix(:start_held)}. #{counts_others()}"},
     {:gone, [lost_ms: {:not, nil}], "Check whether it crashed, was killed, or lost its network"},
     {:no_topology, [disabled?: true], "Remove that setting if this node should join a cluster"},

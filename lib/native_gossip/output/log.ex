@@ -133,7 +133,7 @@ defmodule NativeGossip.Output.Log do
   end
 
   defp advice(%{names_missing: true} = fields) do
-    ", but `global` hasn't got their names yet. It probably waits for a node that is dead, frozen or overloaded, " <>
+    ", but `global` hasn't got their names yet. It probably waits for a node that is dead, frozen, overloaded or shutting down, " <>
       "and that they still list. " <>
       if(fields[:on_timeout] == :fail, do: "The start fails", else: "Starting anyway")
   end

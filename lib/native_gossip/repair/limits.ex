@@ -5,7 +5,7 @@ defmodule NativeGossip.Repair.Limits do
   alias NativeGossip.Options.Schema
   alias NativeGossip.Otp.Global
   alias NativeGossip.Repair.GlobalGuard
-  alias NativeGossip.Topology.{Deadline, Directory, Entry}
+  alias NativeGossip.Topology.{Deadline, Directory, Distribution, Entry}
 
   # In ms. A busy `global` must not hold up the status.
   @answer_ms 500
@@ -14,6 +14,7 @@ defmodule NativeGossip.Repair.Limits do
     application_stopped:
       "global is off, and some causes go unnamed: the application :native_gossip isn't running",
     no_names: "global is off: this node has connect_all false or global groups",
+    stopping: "global is off: this node is shutting down",
     unknown_otp:
       "global is off: this version of native_gossip can't read the state of this OTP's global",
     no_tcp_info:
@@ -26,6 +27,7 @@ defmodule NativeGossip.Repair.Limits do
   @type t ::
           :application_stopped
           | :no_names
+          | :stopping
           | :unknown_otp
           | :no_tcp_info
           | :old_kernel
@@ -49,11 +51,14 @@ defmodule NativeGossip.Repair.Limits do
     cond do
       not GlobalGuard.running?() -> [:application_stopped]
       not Global.takes_part?(node()) -> [:no_names]
-      Global.view(node()) == nil -> [:unknown_otp]
-      true -> []
+      Global.view(node()) != nil -> []
+      # `global` turns `connect_all` off by itself when the VM begins to stop.
+      Distribution.stopping?() -> [:stopping]
+      true -> [:unknown_otp]
     end
   end
 
-  @spec sentence(t) :: String.t()
-  def sentence(limit), do: Keyword.fetch!(@table, limit)
+  @doc "The line of the status. The status of a newer node may have a limit that this one lacks."
+  @spec sentence(t | atom) :: String.t()
+  def sentence(limit), do: Keyword.get(@table, limit, "limited by #{limit}")
 end

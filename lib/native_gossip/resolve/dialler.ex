@@ -152,7 +152,7 @@ defmodule NativeGossip.Resolve.Dialler do
 
   # Only connected nodes can say where an unheard node is.
   defp find_unheard(target) do
-    if Directory.resolving() == [] or Node.list() == [] do
+    if Node.list() == [] or not may_ask_peers?() do
       :erlang
     else
       ways = [fn -> as_erlang(target) end, fn -> search_or_end_race(target) end]
@@ -163,6 +163,10 @@ defmodule NativeGossip.Resolve.Dialler do
       end
     end
   end
+
+  # A VM that is shutting down may still work for long after its topology has stopped. Meanwhile,
+  # its `global` has to dial each node that joins, or that node never finishes its start.
+  defp may_ask_peers?, do: Directory.resolving() != [] or Distribution.stopping?()
 
   # A failed search returns `:ok` too. That ends the race, and Erlang then looks for the node by itself.
   defp search_or_end_race(target) do

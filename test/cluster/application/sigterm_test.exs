@@ -1,0 +1,127 @@
+defmodule NativeGossip.Cluster.Application.SigtermTest do
+  @moduledoc "A node that gets SIGTERM stops, and works until it has. Erlang's ticks never time out here."
+  use ExUnit.CaseTemplate
+
+  alias NativeGossip.Dev.{Beam, Inside, Lan, Mesh, Tls}
+
+  using do
+    quote do
+      import NativeGossip.Cluster.Application.SigtermTest
+
+      alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Namespace, Network, OsProcess}
+      alias NativeGossip.Test.{Global, LastWords, Load}
+
+      @moduletag :tmp_dir
+    end
+  end
+
+  def child, do: {NativeGossip, cluster: "app", secret: "the secret of this test"}
+
+  # Starts a node on each host, with these children on the first one, and waits for their mesh.
+  def start(hosts, carrier, folder, children \\ [child()]) do
+    tls = if carrier == :tls, do: Tls.arguments(folder), else: []
+    args = ~w(-kernel net_ticktime 3600) ++ tls
+    [first | others] = beams = Enum.map(hosts, &Lan.room(&1, args: args))
+    Beam.prepare_topology(first)
+    :ok = Beam.call(first, Inside, :start_application, [children])
+    Enum.each(others, &Lan.child/1)
+    Mesh.await(beams)
+    beams
+  end
+end
+
+for carrier <- [:tcp, :tls] do
+  defmodule Module.concat(
+              NativeGossip.Cluster.Application.SigtermTest,
+              String.upcase("#{carrier}")
+            ) do
+    use NativeGossip.Test.LanCase
+    use NativeGossip.Cluster.Application.SigtermTest, async: true
+
+    @carrier carrier
+
+    test "a node stops although a frozen peer and a dead host take no data", context do
+      hosts = Enum.map(1..3, &Lan.host(context.network, &1))
+      [one, frozen, dead] = start(hosts, @carrier, context.tmp_dir)
+      OsProcess.freeze(frozen.os_pid)
+      on_exit(fn -> OsProcess.kill(frozen.os_pid) end)
+      Network.split(context.network, [List.last(hosts)])
+
+      for peer <- [frozen, dead], do: Load.flood(one, peer)
+      Load.await_stuck(one, 2)
+      Load.await_stop(one)
+    end
+  end
+end
+
+defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
+  use NativeGossip.Test.LanCase
+  use NativeGossip.Cluster.Application.SigtermTest, async: true
+
+  test "a peer on a slow link gets the last message, which takes longer than any timeout",
+       context do
+    [here, _there] = hosts = Enum.map(1..2, &Lan.host(context.network, &1))
+    call = [:app@room2, :erlang, :send, [:inbox, :binary.copy("x", 1_500_000)]]
+
+    # The child stops first, so the socket has its timeout during the whole call.
+    children = [{LastWords, {:erpc, :call, call}}, child()]
+    [one, peer] = start(hosts, :tcp, context.tmp_dir, children)
+
+    inbox = Beam.call(peer, :erlang, :spawn, [Process, :sleep, [:infinity]])
+    true = Beam.call(peer, Process, :register, [inbox, :inbox])
+    Namespace.run(here.enter, ~w(tc qdisc add dev eth0 root tbf rate 1mbit burst 10k latency 1s))
+
+    Load.await_stop(one)
+    arrived = fn -> Beam.call(peer, Process, :info, [inbox, :message_queue_len]) end
+    Await.until("it has arrived", arrived, &(&1 == {:message_queue_len, 1}))
+  end
+
+  test "stopping only a topology gives no timeout to a healthy connection", context do
+    [one, peer] = start(Enum.map(1..2, &Lan.host(context.network, &1)), :tcp, context.tmp_dir)
+    :ok = Beam.call(one, Inside, :stop_application, [])
+
+    socket =
+      Beam.call(one, NativeGossip.Topology.Distribution, :sockets, [[peer.name]])[peer.name]
+
+    assert Beam.call(one, :inet, :getopts, [socket, [{:raw, 6, 18, 4}]]) ==
+             {:ok, [{:raw, 6, 18, <<0::32>>}]}
+  end
+end
+
+defmodule NativeGossip.Cluster.Application.SigtermTest.Draining do
+  use NativeGossip.Test.LanCase
+  use NativeGossip.Cluster.Application.SigtermTest, async: true
+
+  @draining {LastWords, {Process, :sleep, [:infinity]}}
+
+  defp drain(beam) do
+    OsProcess.terminate(beam.os_pid)
+    on_exit(fn -> OsProcess.kill(beam.os_pid) end)
+    status = fn -> Beam.call(beam, :init, :get_status, []) end
+    Await.until("it is stopping", status, &match?({:stopping, _}, &1))
+  end
+
+  test "a new node starts beside one that still works after its child has stopped", context do
+    hosts = Enum.map(1..2, &Lan.host(context.network, &1))
+    [old, staying] = beams = start(hosts, :tcp, context.tmp_dir, [@draining, child()])
+    Global.await_sync(beams)
+    :yes = Global.register(old, :singleton)
+    drain(old)
+    topologies = fn -> Beam.call(old, NativeGossip, :topologies, []) end
+    Await.until("its child has stopped", topologies, &(&1 == []))
+
+    new = context.network |> Lan.host(3) |> Lan.room() |> Lan.child()
+    Mesh.await([old, staying, new])
+    options = [nodes: 1, timeout: 50_000, on_timeout: :fail]
+    assert Beam.call(new, NativeGossip.Await, :start_link, [options]) == :ignore
+    assert Global.register(new, :singleton) == :no
+  end
+
+  test "the status of a node that stops doesn't blame its version of OTP", context do
+    [beam] = start([Lan.host(context.network, 1)], :tcp, context.tmp_dir, [child(), @draining])
+    drain(beam)
+    status = Await.until("it knows", fn -> Lan.status(beam) end, &(:global in &1.repairs_off))
+    assert [:stopping | _of_sockets] = status.repair_limits
+    assert "#{status}" =~ "global is off: this node is shutting down"
+  end
+end
