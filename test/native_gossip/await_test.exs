@@ -2,7 +2,7 @@ defmodule NativeGossip.AwaitTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.Await
-  alias NativeGossip.Dev.{Beam, Epmd, FreePort, Inside, Lan}
+  alias NativeGossip.Dev.{Beam, Epmd, FreePort, Inside, Lan, OsProcess}
   alias NativeGossip.Test.Global
 
   # The status leaves out the limits of `global` if it takes half a second to ask for them.
@@ -157,6 +157,34 @@ defmodule NativeGossip.AwaitTest do
       Lan.join(List.last(beams), port: FreePort.udp(), multicast_if: "127.0.0.1")
       await_limit(List.last(beams), :no_names)
     end
+  end
+
+  @tag :slow
+  test "a start that is held up remembers which peers send no names" do
+    epmd = Epmd.start_link(address: "127.0.0.1")
+    [new, busy] = for name <- ~w(new busy), do: Global.start(epmd, name)
+    apart = Global.start(epmd, "apart", ~w(-connect_all false))
+    Global.lock(busy)
+    Enum.each([busy, apart], &Global.connect(new, &1))
+
+    options = [nodes: 2, timeout: 50_000, on_timeout: :fail]
+    start = Task.async(fn -> Beam.call(new, Await, :start_link, [options]) end)
+    await_answers(new)
+    OsProcess.freeze(apart.os_pid)
+    on_exit(fn -> OsProcess.kill(apart.os_pid) end)
+
+    NativeGossip.Dev.Await.until("it logs", fn -> "#{Lan.lines(new)}" end, &(&1 =~ "start_held"))
+    Global.release(busy)
+    assert Task.await(start, :infinity) == :ignore
+  end
+
+  # Each look reads the view of `global`, and the second one begins once all peers have answered.
+  defp await_answers(beam) do
+    view = {NativeGossip.Otp.Global, :view, 2}
+    {:module, _} = Beam.call(beam, Code, :ensure_loaded, [NativeGossip.Otp.Global])
+    1 = Beam.call(beam, :erlang, :trace_pattern, [view, true, [:local, :call_count]])
+    calls = fn -> elem(Beam.call(beam, :erlang, :trace_info, [view, :call_count]), 1) end
+    NativeGossip.Dev.Await.until("its peers have answered", calls, &(&1 >= 2))
   end
 
   @tag :capture_log
