@@ -122,8 +122,10 @@ defmodule NativeGossip.Repair.GlobalGuard do
   defp look(state, nil), do: Enum.reduce(Map.keys(state.pairs), state, &drop(&2, &1))
 
   defp look(state, entry) do
-    case Deadline.within(@answer_ms, &NameExchange.sides/0) do
+    case Deadline.within(@answer_ms, &NameExchange.readable_sides/0) do
       {:error, _busy} -> %{state | still?: false}
+      # The status says that the repair is off, so act as if no topology wanted it.
+      nil -> look(state, nil)
       sides -> %{compare(state, sides, entry) | seen: sides}
     end
   end

@@ -37,9 +37,21 @@ defmodule NativeGossip.Repair.NameExchange do
   @doc "This node's side of its exchange with each connected node. This sends nothing."
   @spec sides() :: %{node => side}
   def sides do
+    {sides, _view} = sides_and_view()
+    sides
+  end
+
+  @doc "Like `sides/0`, but nil if this node's `global` exchanges no names, or can't be read."
+  @spec readable_sides() :: %{node => side} | nil
+  def readable_sides do
+    {sides, view} = sides_and_view()
+    if view, do: sides
+  end
+
+  defp sides_and_view do
     peers = Node.list()
     view = Global.view(node())
-    Map.new(peers, &{&1, side(view, &1)})
+    {Map.new(peers, &{&1, side(view, &1)}), view}
   end
 
   defp our_side(peer), do: side(Global.view(node()), peer)

@@ -92,7 +92,10 @@ defmodule NativeGossip.Repair.Settled do
     {callers, state} = pop_in(state.waiting[question])
     Enum.each(callers, &GenServer.reply(&1, settled?))
     state = %{state | since: Map.delete(state.since, peer)}
-    {:noreply, if(settled?, do: put_in(state.settled[peer], side), else: state)}
+
+    # The answer for a peer that has died may come after its :nodedown, so nothing would remove it.
+    remember? = settled? and peer in Node.list()
+    {:noreply, if(remember?, do: put_in(state.settled[peer], side), else: state)}
   end
 
   def handle_info({:nodeup, peer}, state), do: {:noreply, put_in(state.since[peer], now())}

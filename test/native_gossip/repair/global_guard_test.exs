@@ -216,6 +216,18 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Lock do
     assert await_owner(beams, :singleton) == [b.name]
     assert repairs([a]) == 2
   end
+
+  test "no lock is released while the status says that the repair is off", %{epmd: epmd} do
+    [a, b] = beams = for name <- ~w(a b), do: start(epmd, name)
+    connect(a, b)
+    await_sync(beams)
+    leak_lock(a, b)
+    change_layout(a)
+    guard(a)
+
+    await_looks(a, 5)
+    assert {Lan.status(a).repairs_off, repairs([a])} == {[:global], 0}
+  end
 end
 
 defmodule NativeGossip.Repair.GlobalGuardTest.Visitors do

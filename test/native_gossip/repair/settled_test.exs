@@ -144,6 +144,17 @@ defmodule NativeGossip.Repair.SettledTest.Frozen do
     assert names_missing?(new, 200)
   end
 
+  test "nothing is remembered of a peer that dies during a question", %{new: new} = context do
+    join(context)
+    freeze(context.owner)
+    assert {:error, {:cluster_incomplete, _names_missing}} = start_child(new, 0)
+    Beam.crash(context.owner)
+
+    state = fn -> Beam.call(new, :sys, :get_state, [NativeGossip.Repair.Settled]) end
+    %{settled: settled} = Await.until("it has its answer", state, &(&1.waiting == %{}))
+    refute is_map_key(settled, context.owner.name)
+  end
+
   test "the first health checks don't wait for a frozen peer either", %{new: new} = context do
     assert {:error, _alone} = Beam.call(new, NativeGossip, :await, [:lan, [nodes: 2, timeout: 0]])
     join(context)
