@@ -142,7 +142,7 @@ defmodule NativeGossip.Diagnosis.Rules do
     facts = [
       broadcasts_refused: Solitude.broadcasts_refused?(status),
       local_only?: Enum.any?(findings, &(&1.code == :local_only)),
-      loopback_only?: not setup.seeds? and Solitude.only_loopback?(status),
+      loopback_only?: not setup.seeds? and Solitude.joined_loopback?(status),
       own_seeds?: Solitude.own_seeds?(status)
     ]
 

@@ -55,11 +55,19 @@ defmodule NativeGossip.Options.Address do
   @spec loopback?(:inet.ip_address()) :: boolean
   def loopback?(address), do: elem(address, 0) == 127 or address == {0, 0, 0, 0, 0, 0, 0, 1}
 
-  @doc "Whether an entry of the option `multicast_if` is the loopback."
-  @spec loopback_interface?(term) :: boolean
-  def loopback_interface?(name) when name in ["lo", "lo0"], do: true
+  @doc """
+  Whether this is a list of interfaces that are all the loopback. Each is a name or an address, as in `multicast_if`.
 
-  def loopback_interface?(interface) do
+      iex> Enum.map([["lo", {127, 0, 0, 2}], ["lo", "eth0"], [], :all], &NativeGossip.Options.Address.only_loopback?/1)
+      [true, false, false, false]
+  """
+  @spec only_loopback?(interfaces :: term) :: boolean
+  def only_loopback?([_ | _] = interfaces), do: Enum.all?(interfaces, &loopback_interface?/1)
+  def only_loopback?(_all_or_default), do: false
+
+  defp loopback_interface?(name) when name in ["lo", "lo0"], do: true
+
+  defp loopback_interface?(interface) do
     case parse(interface) do
       {:ok, address} -> loopback?(address)
       :error -> false

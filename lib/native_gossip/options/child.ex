@@ -57,7 +57,9 @@ defmodule NativeGossip.Options.Child do
 
   # This key isn't an option. `Options.Rules` reads it, and raises the finding `local_only` from an info to a warning.
   defp warning_mark(given) do
-    if meant_for_the_network?(given) and not only_loopback?(given) and not Release.eval?() do
+    names_loopback? = Address.only_loopback?(List.wrap(Schema.peek(given, :multicast_if)))
+
+    if meant_for_the_network?(given) and not names_loopback? and not Release.eval?() do
       [{__MODULE__, :secret_forgotten}]
     else
       []
@@ -67,11 +69,6 @@ defmodule NativeGossip.Options.Child do
   defp meant_for_the_network?(given) do
     seeds? = Schema.peek(given, :seeds) != []
     Release.running?() or seeds? or Schema.peek(given, :authentication) == :required
-  end
-
-  defp only_loopback?(given) do
-    interfaces = List.wrap(Schema.peek(given, :multicast_if))
-    interfaces != [] and Enum.all?(interfaces, &Address.loopback_interface?/1)
   end
 
   ## With a secret

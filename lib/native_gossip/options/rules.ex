@@ -186,6 +186,10 @@ defmodule NativeGossip.Options.Rules do
     end
   end
 
-  defp local_only?(%{multicast_if: [{127, _, _, _}], seeds: [], broadcast_only: false}), do: true
-  defp local_only?(_options), do: false
+  @doc "Whether these options keep discovery on this host."
+  @spec local_only?(options :: map) :: boolean
+  def local_only?(options) do
+    Address.only_loopback?(options.multicast_if) and options.seeds == [] and
+      not options.broadcast_only
+  end
 end

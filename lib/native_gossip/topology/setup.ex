@@ -4,7 +4,7 @@ defmodule NativeGossip.Topology.Setup do
   # nothing is known about.
 
   alias NativeGossip.Options
-  alias NativeGossip.Options.{Address, Release}
+  alias NativeGossip.Options.{Address, Release, Rules}
   alias NativeGossip.Topology.{Directory, Distribution, Entry}
 
   defstruct udp_port: 45_892,
@@ -61,7 +61,7 @@ defmodule NativeGossip.Topology.Setup do
       | udp_port: options.port,
         group_family: Address.family(options.multicast_addr),
         broadcast?: options.broadcast_only,
-        loopback_only?: loopback_only?(options),
+        loopback_only?: Rules.local_only?(options),
         seeds?: options.seeds != [],
         secret?: heartbeat_form != :plain,
         required?: options.authentication == :required,
@@ -111,10 +111,4 @@ defmodule NativeGossip.Topology.Setup do
       true -> :mix
     end
   end
-
-  defp loopback_only?(%{multicast_if: [_ | _] = interfaces, seeds: [], broadcast_only: false}) do
-    Enum.all?(interfaces, &Address.loopback_interface?/1)
-  end
-
-  defp loopback_only?(_options), do: false
 end

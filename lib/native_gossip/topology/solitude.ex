@@ -21,7 +21,7 @@ defmodule NativeGossip.Topology.Solitude do
 
   # Seeds and a missing name have their own warnings.
   defp expected?(options, status) do
-    options.seeds != [] or not Node.alive?() or only_loopback?(status) or
+    options.seeds != [] or not Node.alive?() or joined_loopback?(status) or
       Address.loopback?(options.multicast_addr)
   end
 
@@ -37,9 +37,8 @@ defmodule NativeGossip.Topology.Solitude do
 
   def own_seeds?(_no_seeds), do: false
 
-  @spec only_loopback?(status :: map) :: boolean
-  def only_loopback?(%{memberships: [%{address: address}]}) when address != nil,
-    do: Address.loopback?(address)
-
-  def only_loopback?(_none_or_several), do: false
+  @doc "Whether the node has only joined on the loopback, whatever its options say."
+  @spec joined_loopback?(status :: map) :: boolean
+  def joined_loopback?(status),
+    do: Address.only_loopback?(Enum.map(status.memberships, &(&1.address || &1.name)))
 end

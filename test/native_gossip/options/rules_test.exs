@@ -101,6 +101,17 @@ defmodule NativeGossip.Options.RulesTest do
     assert warnings([]) == []
   end
 
+  test "without a secret, all ways to name the loopback get the same warning" do
+    for loopback <- ["127.0.0.1", "127.0.0.2", "lo", "lo0", ["lo", "127.0.0.1"]] do
+      assert warnings(secret: nil, multicast_if: loopback) ==
+               [option_warning: %{warning: :local_only, expected: true}]
+    end
+
+    for config <- [[multicast_if: ["lo", "eth0"]], [multicast_if: "lo", seeds: "db"]] do
+      assert warnings([secret: nil] ++ config) == [option_warning: %{warning: :secret_nil}]
+    end
+  end
+
   test "no warning shows a secret" do
     for secret <- ["hunter2", "hunter2\n", "hunter2\nhunter2"],
         {name, fields} <- warnings(secret: secret) do
