@@ -36,6 +36,21 @@ defmodule NativeGossip.ClusterMapTest do
     assert length(found(cluster(200, &(&1 > 100 == &2 > 100)))) == 100
   end
 
+  test "if `global` cuts because of a pair, only the nodes that can be at fault are marked" do
+    cut = &[record(code: "kept_apart", level: "warning", nodes: &1, seen: "#{&1}", fix: "")]
+    faulty = &(map(&1).findings |> Enum.flat_map(fn it -> it.faulty end) |> Enum.uniq())
+
+    # The third node keeps restarting. Each of the others learns that its neighbour has lost it.
+    for c <- [[answer(@c, [@a, @b], findings: [])], []] do
+      a = answer(@a, [@b, @c], findings: cut.([@b, @c]))
+      assert faulty.([a, answer(@b, [@a, @c], findings: cut.([@a, @c])) | c]) == [@c]
+      refute @b in faulty.([a, answer(@b, [@a, @c], findings: []) | c])
+    end
+
+    apart = for name <- [@b, @c], do: answer(name, [@a], findings: [])
+    assert faulty.([answer(@a, [@b, @c], findings: cut.([@b, @c])) | apart]) == [@b, @c]
+  end
+
   test "a node is only missed if it is known to send" do
     stock = reply(@c, :stock_or_none)
     assert found(three([[@b], [@a]]) ++ [stock]) == [stock_or_none: [@c]]

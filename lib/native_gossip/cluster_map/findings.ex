@@ -22,6 +22,7 @@ defmodule NativeGossip.ClusterMap.Findings do
       |> Enum.zip_with(rows, &reports(&1, answers[&1.name], &2, present))
       |> Enum.concat()
       |> Reports.merge()
+      |> blame_pairs(map.nodes)
 
     to_finding = &to_finding(&1, answers, map.node)
 
@@ -86,11 +87,38 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   defp superseded?(_finding, _pairs, _present), do: false
 
+  # A finding `:kept_apart` names two nodes, one of which has lost the other. Both are at fault if
+  # they can't reach each other. But a node that keeps restarting causes the same finding, with
+  # each of its healthy peers as the second node.
+  defp blame_pairs(findings, nodes) do
+    pairs = for %{code: :kept_apart, nodes: [_, _] = pair} <- findings, uniq: true, do: pair
+    counts = pairs |> Enum.concat() |> Enum.frequencies()
+
+    Enum.map(findings, fn
+      %{code: :kept_apart, nodes: [_, _] = pair} = finding ->
+        %{finding | faulty: suspects(pair, counts, nodes)}
+
+      other ->
+        other
+    end)
+  end
+
+  defp suspects([one, other] = pair, counts, nodes) do
+    cond do
+      counts[one] != counts[other] -> [Enum.max_by(pair, &counts[&1])]
+      Enum.any?(nodes, &(&1.name in pair and rules_out_split?(&1, pair))) -> []
+      true -> pair
+    end
+  end
+
+  defp rules_out_split?(node, pair),
+    do: node.status == :gone or Enum.any?(node.connected || [], &(&1 in pair))
+
   ## What the comparison shows
 
   # Whether a node's own finding already covers this one: `global` names the same pair, or the host has a fault.
   defp explained?(%{code: :apart, nodes: pair}, reported) do
-    Enum.any?(reported, &(&1.code == :kept_apart and &1.faulty == pair))
+    Enum.any?(reported, &(&1.code == :kept_apart and &1.nodes == pair))
   end
 
   defp explained?(%{nodes: nodes}, reported) do

@@ -35,8 +35,10 @@ defmodule NativeGossip.Cluster.Diagnosis.CurrentFindingsTest do
   end
 
   test "a connection that keeps ending has its reason", %{here: here, there: there} do
-    [one, _] = join([Lan.beam(here, args: ~w(-kernel net_ticktime 4)), Lan.beam(there)])
+    [one] = join([Lan.beam(here, args: ~w(-kernel net_ticktime 4))])
+    [without_probes] = join([Lan.beam(there)], probe: false)
     assert await_finding(one, :unstable).seen =~ "net_tick_timeout"
+    assert await_finding(without_probes, :unstable).seen =~ "no lasting connection"
 
     # Now it isn't heard after its next loss, as in the moment after any of them.
     Filter.drop_udp_of(here, there, 45_892)
