@@ -4,7 +4,7 @@ defmodule NativeGossip.Application do
 
   alias NativeGossip.Telemetry
   alias NativeGossip.Diagnosis.{HeldStart, Witness}
-  alias NativeGossip.Repair.{GlobalGuard, Settled}
+  alias NativeGossip.Repair.{GlobalGuard, Settled, Sockets}
   alias NativeGossip.Topology.LogFilter
 
   @impl true
@@ -19,6 +19,12 @@ defmodule NativeGossip.Application do
       strategy: :one_for_one,
       name: __MODULE__
     )
+  end
+
+  @impl true
+  def prep_stop(state) do
+    :ok = Sockets.before_vm_ends()
+    state
   end
 
   # After an upgrade, the new version may have other events. So it attaches a log handler of its own.

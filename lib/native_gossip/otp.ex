@@ -280,9 +280,11 @@ defmodule NativeGossip.Otp do
 
   defp with_duplicate(socket, function) do
     use_duplicate = fn -> with {:ok, duplicate} <- duplicate(socket), do: function.(duplicate) end
+    run = fn -> Process.exit(self(), or_else({:error, :closed}, use_duplicate)) end
 
-    {_pid, monitor} =
-      spawn_monitor(fn -> Process.exit(self(), or_else({:error, :closed}, use_duplicate)) end)
+    # On an overloaded node, a process of lower priority would hold the caller up.
+    {:priority, priority} = Process.info(self(), :priority)
+    {_pid, monitor} = Process.spawn(run, [:monitor, priority: priority])
 
     receive do: ({:DOWN, ^monitor, _, _, result} -> result)
   end

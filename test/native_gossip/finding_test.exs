@@ -132,7 +132,12 @@ defmodule NativeGossip.FindingTest do
   end
 
   defp findings(status, changes) do
-    status = struct(Status, [interval_ms: 5_000, faults: [], counters: %{cluster: 0}] ++ status)
+    status =
+      struct(
+        Status,
+        [interval_ms: 5_000, faults: [], memberships: [], counters: %{cluster: 0}] ++ status
+      )
+
     facts = %{failing: %{}, problems: [], hidden: [], twin: nil, alone?: true, setup: %Setup{}}
     Rules.of_topology(status, Enum.into(changes, facts), [])
   end

@@ -3,7 +3,7 @@ defmodule NativeGossip.Test.LastWords do
   use GenServer, shutdown: :infinity
 
   @spec start_link({module, atom, list}) :: GenServer.on_start()
-  def start_link(call), do: GenServer.start_link(__MODULE__, call)
+  def start_link(call), do: GenServer.start_link(__MODULE__, call, name: __MODULE__)
 
   @impl true
   def init(call) do

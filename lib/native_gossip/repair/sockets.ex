@@ -15,7 +15,7 @@ defmodule NativeGossip.Repair.Sockets do
   use GenServer
 
   alias NativeGossip.Otp
-  alias NativeGossip.Repair.{RetryCap, TcpInfo}
+  alias NativeGossip.Repair.{GlobalGuard, RetryCap, TcpInfo}
   alias NativeGossip.Topology.{Distribution, Entry}
 
   # All times are in ms. A *look* walks all connections. The first pauses of TCP are short, so the cap may come this late.
@@ -85,8 +85,37 @@ defmodule NativeGossip.Repair.Sockets do
   @impl true
   def terminate(_reason, state) do
     state = state |> follow() |> sweep(&dead?/1)
-    open = if Distribution.stopping?(), do: Map.values(state.open), else: []
-    Enum.each(Map.values(state.ended) ++ open, &hand_over/1)
+    Enum.each(Map.values(state.ended), &hand_over/1)
+
+    if Distribution.stopping?() do
+      :persistent_term.put(
+        __MODULE__,
+        Map.merge(:persistent_term.get(__MODULE__, %{}), state.open)
+      )
+
+      # The guard runs exactly as long as our application.
+      if not GlobalGuard.running?(), do: before_vm_ends()
+    end
+  end
+
+  @doc """
+  Gives all connections their timeout, if a topology with this repair has stopped because the VM is
+  stopping.
+
+  Our application calls this when it stops, which is after the user's. Until then, the user's
+  processes may still be working, and a short outage must not cut them off from the cluster.
+  """
+  @spec before_vm_ends() :: :ok
+  def before_vm_ends do
+    case :persistent_term.get(__MODULE__, nil) do
+      nil ->
+        :ok
+
+      known ->
+        Process.flag(:priority, :high)
+        state = follow(%__MODULE__{capped: nil, capped_at: now(), open: known})
+        Enum.each(Map.values(state.ended) ++ Map.values(state.open), &hand_over/1)
+    end
   end
 
   # Linux only checks the timeout when it next tries to send. After a long stall, that may be a

@@ -28,6 +28,16 @@ defmodule NativeGossip.Cluster.Application.SigtermTest do
     Mesh.await(beams)
     beams
   end
+
+  # The TCP_USER_TIMEOUT of a node's connection to a peer.
+  def timeout_ms(beam, peer) do
+    sockets = Beam.call(beam, NativeGossip.Topology.Distribution, :sockets, [[peer.name]])
+
+    {:ok, [{:raw, _, _, value}]} =
+      Beam.call(beam, :inet, :getopts, [sockets[peer.name], [{:raw, 6, 18, 4}]])
+
+    with <<ms::32-native>> <- value, do: ms
+  end
 end
 
 for carrier <- [:tcp, :tls] do
@@ -61,11 +71,12 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
   test "a peer on a slow link gets the last message, which takes longer than any timeout",
        context do
     [here, _there] = hosts = Enum.map(1..2, &Lan.host(context.network, &1))
-    call = [:app@room2, :erlang, :send, [:inbox, :binary.copy("x", 1_500_000)]]
+    [one, peer] = start(hosts, :tcp, context.tmp_dir)
 
-    # The child stops first, so the socket has its timeout during the whole call.
-    children = [{LastWords, {:erpc, :call, call}}, child()]
-    [one, peer] = start(hosts, :tcp, context.tmp_dir, children)
+    # This application stops after ours, so the socket has its timeout during the whole call.
+    call = [peer.name, :erlang, :send, [:inbox, :binary.copy("x", 1_500_000)]]
+    last_words = LastWords.child_spec({:erpc, :call, call})
+    {:ok, _pid} = Beam.call(one, Supervisor, :start_child, [Logger.Supervisor, last_words])
 
     inbox = Beam.call(peer, :erlang, :spawn, [Process, :sleep, [:infinity]])
     true = Beam.call(peer, Process, :register, [inbox, :inbox])
@@ -80,11 +91,7 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     [one, peer] = start(Enum.map(1..2, &Lan.host(context.network, &1)), :tcp, context.tmp_dir)
     :ok = Beam.call(one, Inside, :stop_application, [])
 
-    socket =
-      Beam.call(one, NativeGossip.Topology.Distribution, :sockets, [[peer.name]])[peer.name]
-
-    assert Beam.call(one, :inet, :getopts, [socket, [{:raw, 6, 18, 4}]]) ==
-             {:ok, [{:raw, 6, 18, <<0::32>>}]}
+    assert timeout_ms(one, peer) == 0
   end
 end
 
@@ -115,6 +122,17 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Draining do
     options = [nodes: 1, timeout: 50_000, on_timeout: :fail]
     assert Beam.call(new, NativeGossip.Await, :start_link, [options]) == :ignore
     assert Global.register(new, :singleton) == :no
+
+    # A short outage must not cost it its names while it works.
+    assert timeout_ms(old, staying) == 0
+
+    # It can still stop, although no topology has seen the new connection.
+    OsProcess.freeze(new.os_pid)
+    on_exit(fn -> OsProcess.kill(new.os_pid) end)
+    Load.flood(old, new)
+    Load.await_stuck(old)
+    Beam.call(old, Process, :exit, [Beam.call(old, Process, :whereis, [LastWords]), :kill])
+    Load.await_stop(old)
   end
 
   test "the status of a node that stops doesn't blame its version of OTP", context do

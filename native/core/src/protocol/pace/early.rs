@@ -145,16 +145,17 @@ mod tests {
 
     #[test]
     fn no_sequence_of_requests_exceeds_the_budget() {
-        for seed in 0..300 {
+        for (seed, slot_ms) in (0..300).zip([10, 500, 5_000, 50_000].into_iter().cycle()) {
             let mut rng = StdRng::seed_from_u64(seed);
             // The slots of 2, 100, 1,000 and 10,000 nodes.
-            let slot = Duration::from_millis([10, 500, 5_000, 50_000][seed as usize % 4]);
-            let saved_up = CAPACITY.min(LONGEST_CREDIT.div_duration_f64(refill(slot)) as u32 + 1);
+            let slot = Duration::from_millis(slot_ms);
+            let refill_ms = refill(slot).as_millis();
+            let saved_up = u128::from(CAPACITY).min(LONGEST_CREDIT.as_millis() / refill_ms + 1);
             let sent = sent_after_random_requests(slot, &mut rng);
             for (first, began) in sent.iter().enumerate() {
                 for (count, ended) in (1..).zip(&sent[first..]) {
-                    let refilled = (*ended - *began).div_duration_f64(refill(slot)).ceil() as u32;
-                    let allowed = u32::from(BURST) * (saved_up + refilled);
+                    let refilled = (*ended - *began).as_millis() / refill_ms + 1;
+                    let allowed = u128::from(BURST) * (saved_up + refilled);
                     assert!(count <= allowed, "seed {seed}: {count} in {:?}", *ended - *began);
                 }
             }
