@@ -3,7 +3,7 @@
 use std::{io, sync::LazyLock, thread, time::Duration};
 
 use native_gossip_core::{
-    Config, Event, NetworkConfig, Node, NodeName, Now, Received, Report, Time,
+    Alert, Config, NetworkConfig, Node, NodeName, Now, Received, Report, Time,
     status::{PeerStatus, Status},
 };
 use rand::rngs::StdRng;
@@ -103,7 +103,7 @@ impl Driver {
         debug: bool,
         slice: Duration,
         mut announce: impl FnMut(&NodeName),
-    ) -> io::Result<Vec<Event>> {
+    ) -> io::Result<Vec<Alert>> {
         let began = self.clock.time();
         let mut ends = began + slice;
         let mut headers = Headers::new();
@@ -129,7 +129,7 @@ impl Driver {
             self.sleep(backlog, self.turn_due)?;
         }
         self.review_peers();
-        Ok(self.node.take_events())
+        Ok(self.node.take_alerts())
     }
 
     pub fn status(&self) -> Status {

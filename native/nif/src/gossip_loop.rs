@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use native_gossip_core::{Config, Event, NetworkConfig, NodeName};
+use native_gossip_core::{Alert, Config, NetworkConfig, NodeName};
 use native_gossip_net::{Driver, Handle};
 use rustler::{Env, LocalPid, Monitor, Resource, ResourceArc};
 
@@ -63,7 +63,7 @@ impl GossipLoop {
         identity: Option<NodeName>,
         debug: bool,
         slice: Duration,
-    ) -> io::Result<Vec<Event>> {
+    ) -> io::Result<Vec<Alert>> {
         let announce = |node: &NodeName| {
             #[cfg(feature = "fault_injection")]
             crate::fault_injection::panic_if_named("panic-serve@", node);

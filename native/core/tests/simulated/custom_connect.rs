@@ -34,7 +34,7 @@ fn a_failed_recheck_is_a_disconnect() {
         me.node.report(at(me.now), &peer, report);
         me.pass(secs(6));
     }
-    let events = me.node.take_events();
+    let events = me.node.take_log();
     let of_peer: Vec<_> =
         events.iter().map(Event::name).filter(|name| name.starts_with("peer_")).collect();
     assert_eq!(of_peer, ["peer_connected", "peer_disconnected", "peer_connected"]);

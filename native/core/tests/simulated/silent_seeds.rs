@@ -34,7 +34,7 @@ fn silent_after_a_minute(
         Event::FaultRaised(Fault::SeedsSilent { some }) => some,
         _ => Vec::new(),
     };
-    me.node.take_events().into_iter().flat_map(some).collect()
+    me.node.take_log().into_iter().flat_map(some).collect()
 }
 
 fn machine(seeds: &[&str]) -> Machine {

@@ -209,7 +209,7 @@ fn a_copy_is_no_peer_no_twin_and_no_refusal() {
             let copy = Machine::new(sender, theirs, THERE).next_packet(is_copy);
             let mut me = Machine::new("me@here", ours, HERE);
             me.pass(millis(1));
-            me.node.take_events();
+            me.node.take_log();
             assert_eq!(me.hear("10.0.0.2", GROUP, &copy), Some(Received::StockCopy));
             assert_eq!(me.node.counters().received, 0);
             assert!(me.node.peers(at(me.now)).is_empty() && !me.node.has_events());
@@ -229,7 +229,7 @@ fn copies_that_return_do_not_hide_that_a_node_is_deaf() {
         me.node.check_liveness(at(me.now), &mut me.wire);
     }
     let is_deaf = |event: &Event| matches!(event, Event::FaultRaised(f) if f.name() == "no_echo");
-    assert!(returned > 0 && me.node.take_events().iter().any(is_deaf));
+    assert!(returned > 0 && me.node.take_log().iter().any(is_deaf));
 }
 
 #[test]

@@ -44,7 +44,7 @@ fn names_of_the_loopback_have_no_twins() {
     let connected: Vec<_> = office.connected.iter().map(|(n, _)| *n).collect();
     assert_eq!(connected, [0, 1, 2, 3], "the nodes that have a connection");
     for member in &mut office.members {
-        let mut events = member.machine.node.take_events();
+        let mut events = member.machine.node.take_log();
         events.retain(|it| matches!(it, Event::NameShared(_) | Event::PacketsRefused { .. }));
         assert_eq!(events, []);
     }
@@ -57,7 +57,7 @@ fn a_node_without_peers_reports_its_own_name_of_the_loopback_from_another_host()
     hosts.start(2, "app@localhost");
     hosts.pass(secs(10));
     for member in &mut hosts.members {
-        let events = member.machine.node.take_events();
+        let events = member.machine.node.take_log();
         let is_reported = |it| matches!(it, &Event::PacketsRefused { cause: Refusal::Twin, .. });
         assert!(events.iter().any(is_reported), "{events:?}");
     }

@@ -58,7 +58,7 @@ fn slices_of_zero_notice_that_an_address_is_replaced() {
         }
         ip("address del 192.0.2.1/32 dev lo");
         ip("address add 192.0.2.2/32 dev lo");
-        while !serve().iter().any(|event| matches!(event, Event::AddressesReplaced(_))) {
+        while !serve().iter().any(|alert| matches!(alert.event, Event::AddressesReplaced(_))) {
             assert!(began.elapsed() < Duration::from_secs(25), "it waits for the next scan");
         }
     });

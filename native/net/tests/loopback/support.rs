@@ -88,8 +88,8 @@ impl Node {
             let announce = |node: &NodeName| drop(sender.send(Told::Peer(node.to_string())));
             while !is_served.is_stopped() {
                 let events = driver.serve(Some(identity.clone()), debug, slice, announce);
-                for event in events.expect("the poller works") {
-                    let _ = sender.send(event.into());
+                for alert in events.expect("the poller works") {
+                    let _ = sender.send(alert.event.into());
                 }
             }
         });

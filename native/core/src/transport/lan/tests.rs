@@ -13,6 +13,10 @@ struct Host {
 }
 
 impl Host {
+    fn take_events(&mut self) -> Vec<Event> {
+        self.alerts.take().into_iter().map(|alert| alert.event).collect()
+    }
+
     fn new(multicast_if: InterfaceSelection) -> Self {
         Self::in_group(GROUP, multicast_if)
     }
@@ -163,9 +167,9 @@ fn interfaces_beyond_the_limit_of_the_system_are_one_fault() {
     host.scan(0, &bridges, None);
     let some = bridges[3..].to_vec();
     let fault = Fault::JoinLimit { group: GROUP, missing: 2, of: 5, some, error: limit() };
-    assert!(host.alerts.take().contains(&Event::FaultRaised(fault.clone())));
+    assert!(host.take_events().contains(&Event::FaultRaised(fault.clone())));
     host.scan(2, &bridges[2..], None);
-    assert!(host.alerts.take().contains(&Event::FaultCleared(fault)));
+    assert!(host.take_events().contains(&Event::FaultCleared(fault)));
 }
 
 #[test]
@@ -185,7 +189,7 @@ fn interfaces_are_scanned_rarely_if_the_system_reports_changes_and_nothing_is_wr
 fn a_missing_echo_stays_a_fault_until_a_heartbeat_returns() {
     let mut host = Host::new(InterfaceSelection::All);
     host.scan(0, &[eth0()], None);
-    host.alerts.take();
+    host.take_events();
     let mut calls = Vec::new();
     for s in 1..=4 {
         let now = secs(s);
@@ -196,11 +200,11 @@ fn a_missing_echo_stays_a_fault_until_a_heartbeat_returns() {
     }
     assert_eq!(calls, ["leave on eth0", "join on eth0"]);
     let fault = Fault::Deaf { group: GROUP, interface: eth0() };
-    assert_eq!(host.alerts.take(), [Event::FaultRaised(fault.clone())]);
+    assert_eq!(host.take_events(), [Event::FaultRaised(fault.clone())]);
     host.lan.overrun(secs(5));
     host.lan.returned(secs(6), &meta([10, 0, 0, 1], Some(2)), Channel::Group);
     host.report(secs(6));
-    assert_eq!(host.alerts.take(), [Event::FaultCleared(fault)]);
+    assert_eq!(host.take_events(), [Event::FaultCleared(fault)]);
 }
 
 #[test]
