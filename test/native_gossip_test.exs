@@ -27,6 +27,53 @@ defmodule NativeGossipTest do
     assert %{sent: 0, received: _} = NativeGossip.counters(:lan)
 
     for pid <- [lan, wan], do: assert(%{sent: 0} = NativeGossip.counters(pid))
+
+    assert %{topology: "wan", nodes: [%{status: :answered}]} = NativeGossip.map(wan)
+    assert {:ok, %{heard: 0}} = NativeGossip.await(wan, nodes: 0)
+    assert "#{NativeGossip.Doctor.run(topology: wan, seconds: 1)}" =~ ~r/^wan: /
+  end
+
+  test "Await takes the only topology that runs, whatever its name" do
+    start([:wan])
+    log = ExUnit.CaptureLog.capture_log(fn -> NativeGossip.Await.start_link(nodes: 0) end)
+    assert log =~ "[libcluster:wan] waited"
+  end
+
+  test "a node's name may be text" do
+    for names <- [["b@h", :c@h], " b@h, c@h\n"] do
+      assert {:error, %{absent: [:b@h, :c@h]}} =
+               NativeGossip.await(:lan, nodes: names, timeout: 0)
+    end
+
+    assert %NativeGossip.Probe.Result{node: :b@h} = NativeGossip.Probe.run("b@h")
+  end
+
+  test "a callback that libcluster can't call stops the start, and says what to write" do
+    Process.flag(:trap_exit, true)
+
+    for name <- [:connect, :disconnect, :list_nodes], wrong <- [&Node.connect/1, {Node, :list}] do
+      message =
+        ~r/option :#{name} of libcluster: expected {module, function, arguments}, as in {Node/
+
+      assert_raise ArgumentError, message, fn -> NativeGossip.child_spec([{name, wrong}]) end
+
+      topologies = [lan: Keyword.put(Topology.spec(FreePort.udp()), name, wrong)]
+      assert {:error, reason} = Cluster.Supervisor.start_link([topologies])
+      assert inspect(reason) =~ message
+    end
+  end
+
+  test "a wrong option of a probe says what to write" do
+    for option <- [connect: true, heard_from: "10.0.0.6", step_timeout: "1s", outside: :yes] do
+      message = ~r/option :#{elem(option, 0)} of NativeGossip.Probe.run.2: expected/
+      assert_raise ArgumentError, message, fn -> NativeGossip.Probe.run(:b@h, [option]) end
+    end
+  end
+
+  test "a probe that crashes says where" do
+    result = NativeGossip.Probe.run(:b@h, outside: [ours: :a@h, carrier: :wrong])
+    assert result.cause == :probe_failed
+    assert result.facts.reason =~ ~r/FunctionClauseError.*steps.ex:\d+: .*walk.3/s
   end
 
   test "the deprecated Strategy.counters/1 still has the keys that it had" do

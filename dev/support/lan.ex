@@ -137,6 +137,11 @@ defmodule NativeGossip.Dev.Lan do
     for {^level, "[libcluster:lan] " <> line} <- Beam.logs(beam), do: line
   end
 
+  @doc "Like `lines/2`, but waits until there is a line."
+  @spec await_lines(Beam.t(), Logger.level()) :: [String.t(), ...]
+  def await_lines(beam, level),
+    do: Await.until("it has logged", fn -> lines(beam, level) end, &(&1 != []))
+
   @doc "What the strategy has written, oldest first."
   @spec lines(Beam.t()) :: [String.t()]
   def lines(beam), do: for({_, "[libcluster:lan] " <> line} <- Beam.logs(beam), do: line)

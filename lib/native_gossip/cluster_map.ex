@@ -62,7 +62,7 @@ defmodule NativeGossip.ClusterMap do
         }
 
   @doc false
-  @spec make(topology :: atom, [option]) :: t
+  @spec make(topology :: atom | pid, [option]) :: t
   def make(topology, options) do
     topology |> Survey.take(timeout!(options)) |> assemble(DateTime.utc_now())
   end

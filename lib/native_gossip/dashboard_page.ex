@@ -18,6 +18,7 @@ defmodule NativeGossip.DashboardPage do
   alias NativeGossip.ClusterMap
   alias NativeGossip.ClusterMap.{Html, Survey}
   alias NativeGossip.Options.Enabled
+  alias NativeGossip.Output.Crash
 
   @timeout_ms 1_000
 
@@ -45,7 +46,13 @@ defmodule NativeGossip.DashboardPage do
     :error, {:exception, :undef, _stack} ->
       notice("#{node} doesn't have native_gossip.")
 
-    :error, reason when elem(reason, 0) in [:erpc, :exception] ->
+    :error, {:exception, reason, stack} ->
+      notice("#{node} couldn't draw the map: #{Crash.format(:error, reason, stack)}")
+
+    :exit, {_exception_or_signal, reason} ->
+      notice("#{node} couldn't draw the map: #{Crash.format(:exit, reason, [])}")
+
+    :error, {:erpc, _timeout_or_noconnection} ->
       notice("#{node} doesn't answer.")
   end
 
@@ -67,5 +74,6 @@ defmodule NativeGossip.DashboardPage do
     Html.body(map, Enum.filter(map.nodes, &(&1.name == map.node)))
   end
 
-  defp notice(text), do: tag(:div, [class: "alert alert-warning"], text)
+  defp notice(text),
+    do: tag(:div, [class: "alert alert-warning"], Enum.join(String.split(text), " "))
 end

@@ -15,7 +15,7 @@ defmodule NativeGossip.Doctor do
   alias NativeGossip.Doctor.{Examination, Plan, Report}
 
   @type option ::
-          {:topology, atom}
+          {:topology, atom | pid}
           | {:child, keyword}
           | {:config, keyword}
           | {:seconds, pos_integer | nil}
@@ -29,7 +29,7 @@ defmodule NativeGossip.Doctor do
 
   ## Options
 
-    * `:topology`: a topology that is running or is in `config :libcluster`. Only needed if there are several.
+    * `:topology`: the name of a topology that is running or is in `config :libcluster`, or a pid from `NativeGossip.topologies/0`. Only needed if there are several.
     * `:child`: the options of a child `NativeGossip` that doesn't run in this VM.
     * `:config`: options of `NativeGossip.Strategy` that override the topology's.
     * `:seconds`: how long to listen, up to 3,600. Defaults to one heartbeat interval, between 6 and 60 seconds.

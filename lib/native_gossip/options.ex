@@ -8,7 +8,7 @@ defmodule NativeGossip.Options do
       ** (ArgumentError) topology :lan, option :port of NativeGossip.Strategy: expected an integer from 1 to 65535, got: 0
   """
 
-  alias NativeGossip.Options.{Address, Keys, Rules, Schema, Type}
+  alias NativeGossip.Options.{Address, Keys, Redacted, Rules, Schema, Type}
   alias NativeGossip.Output.Words
 
   @derive {Inspect, except: [:secret]}
@@ -42,7 +42,7 @@ defmodule NativeGossip.Options do
           probe: boolean
         }
 
-  @hidden "a value that isn't shown because it may contain a secret"
+  @hidden Redacted.placeholder()
 
   @doc """
   Returns the options as a Markdown table.
@@ -183,7 +183,7 @@ defmodule NativeGossip.Options do
 
   # A string is only refused as a secret if it is blank, so it is safe to show. Most other terms may contain a secret.
   defp shown(:secret, wrong) when not is_binary(wrong) and wrong not in [nil, []], do: @hidden
-  defp shown(_name, wrong), do: inspect(wrong)
+  defp shown(_name, wrong), do: Redacted.show(wrong)
 
   defp advice(name, wrong) do
     if name == :seeds and inspect(wrong) =~ "@" do
@@ -208,10 +208,14 @@ defmodule NativeGossip.Options do
     end
   end
 
+  # If the arguments of `validate!/2` are swapped, this is the config.
+  defp shown_name(topology) when is_list(topology) or is_map(topology), do: "(not shown)"
+  defp shown_name(topology), do: inspect(topology)
+
   @spec refuse!(atom, String.t(), String.t(), String.t()) :: no_return
   defp refuse!(topology, what, expected, given) do
     raise ArgumentError,
-          "topology #{inspect(topology)}, #{what} of NativeGossip.Strategy: " <>
+          "topology #{shown_name(topology)}, #{what} of NativeGossip.Strategy: " <>
             "expected #{expected}, got: #{given}"
   end
 end

@@ -1,54 +1,40 @@
 defmodule NativeGossip.Telemetry do
   alias NativeGossip.Events
   alias NativeGossip.Diagnosis.{EventRules, Snapshot}
-  alias NativeGossip.Output.Log
-  alias NativeGossip.Topology.{Directory, Event, Setup}
+  alias NativeGossip.Output.{Crash, Log}
+  alias NativeGossip.Topology.{Directory, Event, EventDocs, EventTable, Setup}
 
   @moduledoc """
   The `:telemetry` events and metrics of `NativeGossip.Strategy`.
 
-      :telemetry.attach("my_app.unreachable", [:native_gossip, :peer, :unreachable], &MyApp.page/4, nil)
+      event = [:native_gossip, :peer, :unreachable]
+      :telemetry.attach("my_app.unreachable", event, &MyApp.page/4, nil)
 
-  Handlers never delay heartbeats. While one blocks, up to 10,000 events wait for it, and further ones are dropped.
+  A *peer* is a node whose heartbeats a topology has accepted. Connections to other nodes, such as
+  a remote console, cause no events.
+
+  ## Where handlers run
+
+  Handlers never delay heartbeats, dials or repairs, because each topology has a process that only
+  emits events. While a handler blocks it, up to 10,000 events wait, and further ones are dropped.
+  Events reach it in batches, up to a second after they happened. Those that still wait when the
+  topology stops are lost. Only a topology that starts with a warning waits for its handlers, for a
+  second at most.
+
+  Three events are emitted by the process that causes them instead: the one that calls
+  `NativeGossip.drain/1` or `poll/0`, and the supervisor that starts `NativeGossip.Await`.
 
   ## Events
 
-  Every event has the measurement `count` (1) and the metadata `topology`. Fields marked `?` are optional. An event that
-  keeps recurring is emitted less and less often, so use `poll/0` or `NativeGossip.counters/1` for exact numbers.
-  libcluster also emits `[:libcluster, :connect_node, :ok | :error]` for each attempt.
+  Every event has the measurement `count` (always 1), and the metadata `topology` (its name). An
+  *exact* event is emitted each time, so you can count it. One that is *thinned out* tells you
+  about a problem, but not how often it occurred.
 
-  #{Event.markdown()}
-  ## Fields
+  To match the events of one incident, use `node_atom`. The field `node` is a string in some events
+  and an atom in others. libcluster also emits `[:libcluster, :connect_node, :ok | :error]` for
+  each attempt to connect.
 
-  | field | meaning |
-  |---|---|
-  | `node` | a node name. It is a string if it comes from a heartbeat |
-  | `cause`, `fault`, `warning` | the code of a `NativeGossip.Finding` |
-  | `packets`, `alone` | packets refused for this cause since the last event, and whether this node has no peer |
-  | `source`, `target` | `{address, port}`. Addresses are `:inet` tuples |
-  | `interface` | for packets, its name or nil. Otherwise a map with `name`, `index` and `address` |
-  | `address` of a connection | its other end, if the peer's heartbeats come from elsewhere |
-  | `lost_address` | this end of a connection, if this host no longer has that address |
-  | `udp_port` | the topology's `port` |
-  | `heartbeat_form` | `:sealed`, `:signed` or `:plain` |
-  | `taken`, `lost` | heartbeats received and missed so far; nil if the node doesn't sign |
-  | `probing` | whether a probe will look for the cause, and emit `[:native_gossip, :connect, :failed]` |
-  | `silent` | whether the node doesn't answer, and so holds up the exchanges of others |
-  | `probe` | a `NativeGossip.Probe.Result` |
-  | `off_ms`, `by_ms` | how far a clock is ahead of ours, and how far it was set ahead |
-  | `step`, `code`, `text` | the system call that failed, the OS error number and its message |
-  | `reason` of a disconnect | `:left`, `:connection_closed`, `:net_tick_timeout`, `:down_after` or `:new_address`. With a custom `connect` or `list_nodes`, also `:silent` if its heartbeats stopped |
-  | `wanted`, `reason` | an entry of `multicast_if` (`{:name, name}` or `{:address, address}`), and why it is unusable |
-  | `failing`, `missing`, `of`, `some` | how many seeds or interfaces fail, out of how many, and the first few |
-  | `awaited`, `outcome`, `alive` | the `:nodes` option, `:ok` or `:error`, and whether this node has a name |
-  | `names_missing` | whether the nodes were connected in time, but `global` didn't have their names yet |
-  | `connected`, `absent`, `heard`, `waited_ms` | see `NativeGossip.await/2` |
-  | `option`, `suggestion`, `holds_options` | a key of the config, the option that it resembles, and whether its value is a keyword list |
-  | `flag` | a flag of the VM |
-  | `expected` | whether it is probably harmless, and so only an info: a missing name or secret, a seed that isn't listed yet, or multicast that fails on a node with seeds |
-  | `broadcasts_refused` | whether broadcasts arrived that this node's options don't accept |
-  | `heartbeats_arrive` | if ticks timed out, whether the peer was still heard |
-  | `loops`, `schedulers` | the number of topologies and of dirty IO schedulers |
+  #{EventDocs.markdown()}
   """
 
   # A tag must have few values. So node names aren't tags: anyone can forge new ones.
@@ -69,7 +55,9 @@ defmodule NativeGossip.Telemetry do
 
       {:telemetry_poller, measurements: [{NativeGossip.Telemetry, :poll, []}], period: 10_000}
 
-    * `connected_peers`: peers that are connected. A node that this one has never heard isn't a peer
+    * `connected_nodes`: the length of `Node.list/0`. Compare this with the size of your cluster
+    * `connected_peers`: peers that are connected. With one common seed, most nodes never hear each
+      other, and so aren't peers
     * `unconnected_peers`: peers that are heard, but neither connected nor shutting down
     * `findings`: the warnings among the findings of `NativeGossip.status/1`
 
@@ -88,6 +76,7 @@ defmodule NativeGossip.Telemetry do
 
   defp gauges(%{status: status} = snapshot) do
     %{
+      connected_nodes: length(Node.list()),
       connected_peers: status.peers.connected + status.peers.leaving,
       unconnected_peers: snapshot.unconnected,
       findings: Enum.count(status.findings, &(&1.level == :warning))
@@ -95,7 +84,8 @@ defmodule NativeGossip.Telemetry do
   end
 
   defp gauges_without_answer do
-    %{connected_peers: length(Node.list()), unconnected_peers: 0, findings: 1}
+    nodes = length(Node.list())
+    %{connected_nodes: nodes, connected_peers: nodes, unconnected_peers: 0, findings: 1}
   end
 
   @doc """
@@ -104,7 +94,7 @@ defmodule NativeGossip.Telemetry do
 
   Each event except heartbeats has a counter, such as `native_gossip.peer.connected.count`. Refused packets are summed,
   and other measurements report their last value. The tags are `topology`, `cause`, `fault`, `warning` and `outcome`,
-  plus `node` for clocks.
+  plus `reason` for lost connections and `node` for clocks.
 
   Raises if your application doesn't depend on `:telemetry_metrics`.
   """
@@ -120,11 +110,12 @@ defmodule NativeGossip.Telemetry do
   defp metrics_of(name) do
     {fields, _optional} = Events.fields(name)
 
-    for measurement <- [:count | fields], Event.measurement?(measurement) do
+    for measurement <- [:count | fields], measurement in EventTable.measurements() do
       path = Enum.join(Events.telemetry(name) ++ [measurement], ".")
 
       options =
-        [tags: tags(measurement, fields), description: Events.meaning(name)] ++ unit(measurement)
+        [tags: tags(name, measurement, fields), description: Events.meaning(name)] ++
+          unit(measurement)
 
       # With `apply`, this compiles without the optional dependency.
       apply(Telemetry.Metrics, metric_type(measurement), [path, options])
@@ -135,8 +126,15 @@ defmodule NativeGossip.Telemetry do
   defp metric_type(:packets), do: :sum
   defp metric_type(_gauge), do: :last_value
 
-  defp tags(measurement, fields) do
-    allowed = if measurement in @durations, do: [:node | @tags], else: @tags
+  defp tags(name, measurement, fields) do
+    allowed =
+      cond do
+        measurement in @durations -> [:node | @tags]
+        # The `reason` of other events may be any term.
+        name == :peer_disconnected -> [:reason | @tags]
+        true -> @tags
+      end
+
     [:topology | Enum.filter(fields, &(&1 in allowed))]
   end
 
@@ -170,6 +168,8 @@ defmodule NativeGossip.Telemetry do
 
   @doc false
   @spec log([atom], map, map, nil) :: :ok
+  def log(_event, _measurements, %{logged: false}, nil), do: :ok
+
   def log(event, measurements, metadata, nil) do
     name = Map.fetch!(@logged, event)
     fields = Map.merge(metadata, measurements)
@@ -180,9 +180,13 @@ defmodule NativeGossip.Telemetry do
       fields,
       finding_code(name, fields)
     )
-  rescue
+  catch
     # Telemetry detaches a handler that raises, which would end the log for good.
-    _error -> :logger.warning("#{inspect(event)} #{inspect(Map.merge(metadata, measurements))}")
+    kind, reason ->
+      :logger.warning(
+        "#{inspect(event)} #{inspect(Map.merge(metadata, measurements))} has no log line, " <>
+          "because of #{Crash.format(kind, reason, __STACKTRACE__)}"
+      )
   end
 
   defp finding_code(name, fields) do

@@ -7,6 +7,7 @@ defmodule NativeGossip.Upgrade do
   # `restart_application` would remove them first, and then load them one by one.
 
   alias NativeGossip.{Epmd, Native}
+  alias NativeGossip.Options.Redacted
   alias NativeGossip.Topology.Directory
 
   # The key of a persistent term that lists the stopped strategies as `{supervisor, child_id}`. Another version of this
@@ -59,7 +60,9 @@ defmodule NativeGossip.Upgrade do
     file = Application.app_dir(:native_gossip, "ebin/native_gossip.app")
     {:ok, [{:application, :native_gossip, keys}]} = :file.consult(file)
     modules = keys[:modules] -- [Native, __MODULE__]
-    dropped = loaded_beside(Epmd) -- [Native, __MODULE__ | modules]
+
+    # Child specs name `Redacted`, so it stays even if the other version doesn't have it.
+    dropped = loaded_beside(Epmd) -- [Native, Redacted, __MODULE__ | modules]
 
     # A module with NIFs can only be loaded once the old one is gone. Without a topology, nothing calls it.
     _loaded? = :code.delete(Native)
@@ -116,6 +119,7 @@ defmodule NativeGossip.Upgrade do
   catch
     # The supervisor is gone, and starts its children when it returns.
     :exit, {:noproc, _} -> []
+    :exit, {reason, _call} -> [{id, reason}]
   end
 
   # Returns an empty list if the strategy has just stopped.

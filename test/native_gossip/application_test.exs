@@ -67,6 +67,12 @@ defmodule NativeGossip.ApplicationTest do
       Beam.call(on, Code, :append_path, [Application.app_dir(:mix, "ebin")])
       Beam.call(on, Mix.Tasks.NativeGossip.Map, :run, [["--node", "#{off.name}"]])
     end
+
+    # A node that crashes has answered, so the page shows its exception.
+    crashing = "defmodule NativeGossip, do: def(topologies, do: raise(~s(out of order)))"
+    :ok = Beam.call(off, Code, :put_compiler_option, [:ignore_module_conflict, true])
+    Beam.call(off, Code, :eval_string, [crashing])
+    Await.until("it shows the cause", render, &(&1 =~ "(RuntimeError) out of order"))
   end
 
   test "enabled may be text, and a wrong value is named", %{epmd: epmd} do

@@ -201,7 +201,7 @@ defmodule NativeGossip.AwaitTest do
   test "an invalid option is refused with what was expected" do
     for {options, message} <- [
           {[], ~r/option :nodes of .*: expected a number of other nodes.*got: nil/},
-          {[nodes: ["b@h"]], ~r/got: \["b@h"\]/},
+          {[nodes: [:b]], ~r/got: \[:b\]/},
           {[nodes: 1, timeout: :infinity], ~r/milliseconds, got: :infinity/},
           {[nodes: 0, timeout: 4_294_967_296], ~r/0 to 4294967295 milliseconds/},
           {[nodes: 0, timeout: "10s"], ~r/milliseconds, got: "10s"/},

@@ -48,10 +48,52 @@ defmodule NativeGossip.TelemetryTest do
     assert is_integer(port)
 
     ReferencePeer.heartbeat(peer, :"friend@10.0.0.7")
-    assert %{node: "friend@10.0.0.7"} = await_event(:peer_connected)
+
+    assert %{node: "friend@10.0.0.7", node_atom: :"friend@10.0.0.7", logged: true} =
+             await_event(:peer_connected)
+
     assert NativeGossip.drain(:lan) == :ok
     assert %{} = await_event(:node_drained)
     stop()
+  end
+
+  test "each lost connection emits an event, and the log leaves most of them out", context do
+    strategy = start(context.port)
+
+    for seq <- 1..8 do
+      judged(context, strategy, [signed(seq: seq)])
+      assert %{node_atom: node} = await_event(:peer_connected)
+      send(strategy, {:nodedown, node, []})
+
+      assert %{node_atom: ^node, reason: :connection_closed} =
+               lost = await_event(:peer_disconnected)
+
+      assert Events.level(:peer_disconnected, lost) == if(lost.logged, do: :info, else: :debug)
+      if seq == 6, do: refute(lost.logged)
+    end
+
+    {:messages, messages} = Process.info(self(), :messages)
+    lines = for {:line, level, "disconnected from" <> _} <- messages, do: level
+    assert Enum.uniq(lines) == [:info] and length(lines) < 8
+  end
+
+  test "a name that was only heard doesn't become an atom for an event" do
+    name = "forged#{System.unique_integer([:positive])}@h"
+    Event.emit(:lan, {:name_shared, %{node: name}})
+    assert %{node: ^name, node_atom: nil} = await_event(:name_shared)
+  end
+
+  def block(_event, _measurements, _metadata, nil), do: Process.sleep(:infinity)
+
+  test "a handler that blocks holds up neither the start nor the heartbeats to a seed", context do
+    events = Enum.map([:option_warning, :seed_resolved], &Events.telemetry/1)
+    :ok = :telemetry.attach_many(:blocking, events, &__MODULE__.block/4, nil)
+    on_exit(fn -> :telemetry.detach(:blocking) end)
+
+    {:ok, seed} = :gen_udp.open(0, [:binary, ip: {127, 0, 0, 1}])
+    {:ok, port} = :inet.port(seed)
+    start(context.port, secret: "short", seeds: "localhost:#{port}")
+    assert_receive {:udp, ^seed, _address, _port, _heartbeat}
   end
 
   test "a missing interface emits an event", %{port: port} do
@@ -107,7 +149,10 @@ defmodule NativeGossip.TelemetryTest do
     Enum.each([:peer_connected, :peer_unreachable], &await_event/1)
     judged(context, strategy, [signed(name: "foe@10.0.0.8", seq: 2)])
     Telemetry.poll()
-    assert %{connected_peers: 1, unconnected_peers: 1, findings: 1} = await_event(:cluster_polled)
+
+    # This topology's `connect` makes no connection that Erlang knows of.
+    assert %{connected_nodes: 0, connected_peers: 1, unconnected_peers: 1, findings: 1} =
+             await_event(:cluster_polled)
   end
 
   test "log lines carry metadata, and an event without a sentence doesn't end the log" do
@@ -117,7 +162,7 @@ defmodule NativeGossip.TelemetryTest do
         Event.emit(:lan, {:name_shared, %{node: "b@h"}})
       end)
 
-    assert log =~ "cause: :unheard_of"
+    assert log =~ ~r/cause: :unheard_of.*because of \*\* .KeyError.*\.ex:\d+/s
     assert log =~ "topology=lan node=b@h finding=name_shared"
   end
 
@@ -156,5 +201,8 @@ defmodule NativeGossip.TelemetryTest do
     assert metrics["native_gossip.clock.off.off_ms"] == {:last_value, [:topology, :node]}
     assert metrics["native_gossip.cluster.polled.findings"] == {:last_value, [:topology]}
     assert metrics["native_gossip.peer.unreachable.count"] == {:counter, [:topology]}
+    assert metrics["native_gossip.peer.disconnected.count"] == {:counter, [:topology, :reason]}
+    assert metrics["native_gossip.connect.failed.count"] == {:counter, [:topology, :cause]}
+    assert metrics["native_gossip.seed.unresolved.count"] == {:counter, [:topology]}
   end
 end

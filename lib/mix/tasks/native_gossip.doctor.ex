@@ -85,7 +85,7 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
 
   # Accepts the bare options, a list of them, or the whole `{NativeGossip, options}`.
   defp child(code) do
-    case Code.eval_string("[#{code}]") do
+    case without_stderr(fn -> Code.eval_string("[#{code}]") end) do
       {[{NativeGossip, options}], _binding} -> options
       {[options], _binding} when is_list(options) -> options
       {options, _binding} -> options
@@ -96,6 +96,29 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
       raise ArgumentError,
             "--child isn't Elixir code that runs here (#{inspect(error.__struct__)}). " <>
               "Put it in single quotes, and set the variables that it reads"
+  end
+
+  # The compiler prints its errors and warnings, which quote the code and so the secret.
+  defp without_stderr(function) do
+    stderr = Process.whereis(:standard_error)
+
+    {:ok, result} =
+      StringIO.open("", fn sink ->
+        replace_stderr(sink)
+
+        try do
+          function.()
+        after
+          replace_stderr(stderr)
+        end
+      end)
+
+    result
+  end
+
+  defp replace_stderr(device) do
+    Process.unregister(:standard_error)
+    Process.register(device, :standard_error)
   end
 
   defp config_option(flags) do

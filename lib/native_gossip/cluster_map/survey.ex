@@ -25,9 +25,10 @@ defmodule NativeGossip.ClusterMap.Survey do
           replies: [reply]
         }
 
-  @spec take(topology :: atom, timeout_ms :: pos_integer) :: t
-  def take(topology, timeout) do
-    _entry = find_any!(topology)
+  @spec take(topology :: atom | pid, timeout_ms :: pos_integer) :: t
+  def take(name_or_pid, timeout) do
+    # A topology may run twice. `find!/1` is only called for its error, which lists those that run.
+    %{topology: topology} = Directory.find(name_or_pid) || Directory.find!(name_or_pid)
     {asked, unasked} = Enum.split([node() | Enum.sort(Node.list(:connected))], @max_nodes)
 
     %{
@@ -37,15 +38,6 @@ defmodule NativeGossip.ClusterMap.Survey do
       unasked: Enum.map(unasked, &Atom.to_string/1),
       replies: asked |> ask_all(topology, timeout) |> without_tools()
     }
-  end
-
-  # Unlike `Directory.find!/1`, this accepts a topology that runs twice.
-  defp find_any!(topology) do
-    case Enum.find(Directory.all(), &(&1.topology == topology)) do
-      # For its error, which lists the running topologies.
-      nil -> Directory.find!(topology)
-      entry -> entry
-    end
   end
 
   # A task each, because sending to a node with a full buffer blocks.

@@ -6,12 +6,14 @@ defmodule NativeGossip.Diagnosis.EventRules do
   alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Options.Address
   alias NativeGossip.Output.Words
-  alias NativeGossip.Topology.{Event, Setup}
+  alias NativeGossip.Topology.{Event, EventTable, Setup}
 
   @foreign Event.foreign_causes()
+  @unreachable [:peer_unreachable, :peer_still_unreachable]
   @named_as_findings ~w(name_shared global_stuck mnesia_apart cookie_weak seeds_cut seed_unresolved)a
 
   @spec level(Event.name(), fields :: map) :: :debug | :info | :warning
+  def level(_name, %{logged: false}), do: :debug
   def level(:packets_refused, %{cause: :doctor}), do: :info
   def level(:packets_refused, %{cause: cause, alone: false}) when cause in @foreign, do: :info
 
@@ -35,8 +37,8 @@ defmodule NativeGossip.Diagnosis.EventRules do
   def level(:option_warning, %{warning: :local_only, expected: false}), do: :warning
   def level(:option_warning, %{warning: :local_only}), do: :info
   def level(:option_warning, %{warning: code}), do: Table.level(code)
-  def level(:peer_unreachable, %{probing: true}), do: :info
-  def level(name, _fields), do: Event.describe(name).level
+  def level(name, %{probing: true}) when name in @unreachable, do: :info
+  def level(name, _fields), do: EventTable.fetch!(name).level
 
   @doc "The finding that an event reports, if any."
   @spec of_event(Event.t(), Setup.t()) :: Finding.t() | nil
@@ -55,8 +57,8 @@ defmodule NativeGossip.Diagnosis.EventRules do
   defp observed(name, _fields) when name in [:node_unnamed, :node_stopped], do: {:not_alive, []}
   defp observed(:node_alone, fields), do: {:alone, fields}
   defp observed(:twin_awaited, fields), do: {:twin, Map.put(fields, :waiting, true)}
-  defp observed(:peer_unreachable, %{probing: true}), do: nil
-  defp observed(:peer_unreachable, fields), do: {:not_connected, fields}
+  defp observed(name, %{probing: true}) when name in @unreachable, do: nil
+  defp observed(name, fields) when name in @unreachable, do: {:not_connected, fields}
   defp observed(:cookie_weak, %{unexpanded: true}), do: {:cookie_unexpanded, []}
   defp observed(name, fields) when name in @named_as_findings, do: {name, fields}
 

@@ -8,7 +8,7 @@ defmodule NativeGossip.Diagnosis.MnesiaWatch do
   use GenServer
 
   alias NativeGossip.Otp
-  alias NativeGossip.Topology.{Entry, Event}
+  alias NativeGossip.Topology.{Entry, Event, Reporter}
 
   @look_ms 5_000
 
@@ -45,7 +45,7 @@ defmodule NativeGossip.Diagnosis.MnesiaWatch do
     {looks, overdue} = count(state.looks, apart())
     new = overdue -- Entry.note(entry, :mnesia_apart)
     Entry.put_note(entry, :mnesia_apart, overdue)
-    Enum.each(new, &Event.emit(entry.topology, event(&1)))
+    Enum.each(new, &Reporter.report(entry, event(&1)))
     Process.send_after(self(), :look, @look_ms)
     {:noreply, %{state | looks: looks}}
   end

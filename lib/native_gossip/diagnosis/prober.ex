@@ -51,7 +51,8 @@ defmodule NativeGossip.Diagnosis.Prober do
     # A new problem is logged even if it has the same cause as the last one.
     history = if new_problem?, do: Throttle.forget_state(state.log[node]), else: state.log[node]
     {log?, history} = Throttle.check(history, result.cause)
-    if log?, do: Reporter.report(state.entry, {:connect_failed, %{node: node, probe: result}})
+    fields = %{node: node, cause: result.cause, probe: result}
+    if log?, do: Reporter.report(state.entry, {:connect_failed, fields})
 
     log = if map_size(state.log) < @max_nodes, do: state.log, else: %{}
     {:noreply, %{state | log: Map.put(log, node, history)}}

@@ -22,7 +22,7 @@ defmodule NativeGossip.Diagnosis.Shortfall do
   def log(topology, waited_ms, awaited) do
     deadline = now() + @limit_ms
     Process.sleep(max(@shortest_wait_ms - waited_ms, 0))
-    outcome = examine(Enum.find(Directory.all(), &(&1.topology == topology)), deadline)
+    outcome = examine(Directory.find(topology), deadline)
     connected = Node.list()
 
     lines =

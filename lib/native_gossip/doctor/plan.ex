@@ -4,7 +4,7 @@ defmodule NativeGossip.Doctor.Plan do
 
   alias Cluster.Strategy.State
   alias NativeGossip.Options
-  alias NativeGossip.Options.{Arguments, Child, Enabled, Release}
+  alias NativeGossip.Options.{Arguments, Child, Enabled, Redacted, Release}
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Directory, Entry, Event}
 
@@ -40,7 +40,7 @@ defmodule NativeGossip.Doctor.Plan do
   @spec new!(keyword, strategy :: module) :: t
   def new!(given, strategy) do
     arguments = validate!(given)
-    topology = choose!(topologies(arguments.child, strategy), arguments.topology)
+    topology = choose!(topologies(arguments, strategy), arguments.topology)
     config = override(topology.config, arguments.config)
     options = Options.validate!(config, topology.name)
 
@@ -60,7 +60,7 @@ defmodule NativeGossip.Doctor.Plan do
 
   defp validate!(given) do
     schema = [
-      topology: {nil, "the name of a topology", &is_atom/1},
+      topology: {nil, "the name or the pid of a topology", &(is_atom(&1) or is_pid(&1))},
       child: {nil, "a keyword list", &(&1 == nil or Keyword.keyword?(&1))},
       config: {[], "a keyword list", &Keyword.keyword?/1},
       seconds: {nil, "an integer from 1 to 3600", &(&1 == nil or &1 in 1..3_600)},
@@ -94,11 +94,14 @@ defmodule NativeGossip.Doctor.Plan do
 
   ## Choosing the topology
 
-  defp topologies(nil = _child, strategy) do
+  defp topologies(%{child: nil, topology: pid}, _strategy) when is_pid(pid),
+    do: running_topologies()
+
+  defp topologies(%{child: nil}, strategy) do
     Enum.uniq_by(running_topologies() ++ configured_topologies(strategy), & &1.name)
   end
 
-  defp topologies(child, _strategy) do
+  defp topologies(%{child: child}, _strategy) do
     {name, spec} = Child.topology(child)
     [%{name: name, config: spec[:config], entry: nil}]
   end
@@ -108,7 +111,7 @@ defmodule NativeGossip.Doctor.Plan do
     Enum.flat_map(Directory.all(), fn entry ->
       case Directory.child(entry) do
         {_supervisor, %{start: {_module, _function, [[%State{config: config}]]}}} ->
-          [%{name: entry.topology, config: config, entry: entry}]
+          [%{name: entry.topology, config: Redacted.reveal(config), entry: entry}]
 
         _unsupervised ->
           []
@@ -129,7 +132,7 @@ defmodule NativeGossip.Doctor.Plan do
   defp choose!(several, nil), do: raise(ArgumentError, "choose a topology. #{known(several)}")
 
   defp choose!(topologies, name) do
-    case Enum.find(topologies, &(&1.name == name)) do
+    case Enum.find(topologies, &(&1.name == name or match?(%{strategy: ^name}, &1.entry))) do
       nil -> raise ArgumentError, "unknown topology #{inspect(name)}. #{known(topologies)}"
       topology -> topology
     end

@@ -2,6 +2,8 @@ defmodule NativeGossip.Options.Arguments do
   @moduledoc false
   # Validates the options of public functions and the flags of Mix tasks.
 
+  alias NativeGossip.Options.Redacted
+
   @type schema :: [{atom, {default :: term, expected :: String.t(), valid? :: (term -> boolean)}}]
 
   @doc "Returns the options with their defaults. An option whose default isn't valid is required."
@@ -41,7 +43,7 @@ defmodule NativeGossip.Options.Arguments do
 
   # These may contain a secret.
   defp shown(name, _value) when name in [:config, :child], do: "another term"
-  defp shown(_name, value), do: inspect(value)
+  defp shown(_name, value), do: Redacted.show(value)
 
   @doc "Parses a command line. An unknown flag is reported before its value, which may be a secret."
   @spec parse!([String.t()], switches :: keyword) :: keyword
@@ -50,7 +52,39 @@ defmodule NativeGossip.Options.Arguments do
       {flags, [], []} -> flags
       {_, _, [{flag, nil} | _]} -> raise ArgumentError, "#{flag} is unknown or needs a value"
       {_, _, [{flag, value} | _]} -> raise ArgumentError, "invalid value for #{flag}: #{value}"
-      {_, [argument | _], _} -> raise ArgumentError, "unexpected argument: #{argument}"
+      {flags, [argument | _], _} -> raise ArgumentError, unexpected(argument, flags)
     end
   end
+
+  # Without quotes, the shell splits a value at its spaces, and the rest arrives as an argument.
+  defp unexpected(argument, flags) do
+    case Enum.find(Keyword.keys(flags), &(&1 in [:child, :secret, :cookie])) do
+      nil -> "unexpected argument: #{argument}"
+      flag -> "unexpected argument. If it belongs to --#{flag}, put that value in single quotes"
+    end
+  end
+
+  @doc "Checks libcluster's options `connect`, `disconnect` and `list_nodes`, as far as given."
+  @spec validate_callbacks!(keyword, topology :: term) :: :ok
+  def validate_callbacks!(callbacks, topology) do
+    case Enum.reject(callbacks, fn {_name, callback} -> callback?(callback) end) do
+      [] ->
+        :ok
+
+      [{name, wrong} | _more] ->
+        raise ArgumentError,
+              "topology #{inspect(topology)}, option #{inspect(name)} of libcluster: expected " <>
+                "{module, function, arguments}, as in #{inspect(example(name))}, got: " <>
+                Redacted.show(wrong)
+    end
+  end
+
+  defp callback?({module, function, arguments}),
+    do: is_atom(module) and is_atom(function) and is_list(arguments)
+
+  defp callback?(_other), do: false
+
+  defp example(:connect), do: {Node, :connect, []}
+  defp example(:disconnect), do: {Node, :disconnect, []}
+  defp example(:list_nodes), do: {Node, :list, [:connected]}
 end

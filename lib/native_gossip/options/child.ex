@@ -3,7 +3,7 @@ defmodule NativeGossip.Options.Child do
   # Turns the options of the child `NativeGossip` into a topology of libcluster, without its strategy. The options aren't
   # validated yet, so they may still be text.
 
-  alias NativeGossip.Options.{Address, Release, Schema}
+  alias NativeGossip.Options.{Address, Arguments, Release, Schema}
 
   # Without a secret, these would reach other hosts or stop the start, so they are dropped.
   @ignored_without_secret [
@@ -32,6 +32,7 @@ defmodule NativeGossip.Options.Child do
 
     {topology, options} = Keyword.pop(options, :topology, :lan)
     {of_libcluster, given} = Keyword.split(options, [:connect, :disconnect, :list_nodes])
+    Arguments.validate_callbacks!(of_libcluster, topology)
     config = if given[:secret] == nil, do: for_this_host(given), else: for_the_network(given)
 
     # Tests, Mix tasks and `eval` have no name, and need none.

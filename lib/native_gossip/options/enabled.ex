@@ -2,7 +2,7 @@ defmodule NativeGossip.Options.Enabled do
   @moduledoc false
   # The setting `config :native_gossip, enabled: false`, which applies to all topologies of a VM.
 
-  alias NativeGossip.Options.Type
+  alias NativeGossip.Options.{Redacted, Type}
   alias NativeGossip.Output.Log
 
   @doc "Like an option, the setting may be text. It is nil if it comes from a variable that isn't set."
@@ -17,7 +17,7 @@ defmodule NativeGossip.Options.Enabled do
 
       other ->
         raise ArgumentError,
-              "config :native_gossip, :enabled: expected true or false, got: #{inspect(other)}"
+              "config :native_gossip, :enabled: expected true or false, got: #{Redacted.show(other)}"
     end
   end
 

@@ -66,7 +66,9 @@ defmodule NativeGossip.Output.Log do
     "disconnected from #{node_name(node)}: #{@disconnected[reason]}"
   end
 
-  def news(:peer_unreachable, %{node: node}) do
+  def news(:peer_still_disconnected, fields), do: "still " <> news(:peer_disconnected, fields)
+
+  def news(name, %{node: node}) when name in [:peer_unreachable, :peer_still_unreachable] do
     "unable to connect to #{node_name(node)} so far. If that lasts, a finding will say why"
   end
 

@@ -11,7 +11,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   use GenServer
 
   alias NativeGossip.Repair.{LeakedLock, NameExchange, Pair}
-  alias NativeGossip.Topology.{Deadline, Directory, Event}
+  alias NativeGossip.Topology.{Deadline, Directory, Event, Reporter}
 
   # Nodes of all versions send to this name.
   @name NativeGossip.Topology.GlobalGuard
@@ -82,7 +82,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   end
 
   def handle_info(:look, state) do
-    state = %{state | look_scheduled?: false} |> count_look() |> look(topology())
+    state = %{state | look_scheduled?: false} |> count_look() |> look()
     {:noreply, if(alert?(state) or state.pairs != %{}, do: schedule_look(state), else: state)}
   end
 
@@ -94,14 +94,13 @@ defmodule NativeGossip.Repair.GlobalGuard do
   def handle_info(:roll_call, state), do: {:noreply, roll_call(state)}
   def handle_info(_stray, state), do: {:noreply, state}
 
-  # The events are about the whole VM, so only the first topology emits them.
-  defp topology, do: List.first(Directory.repairing(:global))
+  defp wanted?, do: Directory.repairing(:global) != []
 
   defp wake(state, []) when state.pairs == %{} and state.done == %{}, do: state
 
   defp wake(state, peers) do
-    if entry = topology() do
-      %{state | looks_left: @looks} |> schedule_look() |> watch(peers, entry)
+    if wanted?() do
+      %{state | looks_left: @looks} |> schedule_look() |> watch(peers)
     else
       state
     end
@@ -119,40 +118,38 @@ defmodule NativeGossip.Repair.GlobalGuard do
     %{state | look_scheduled?: true}
   end
 
-  defp look(state, nil), do: Enum.reduce(Map.keys(state.pairs), state, &drop(&2, &1))
-
-  defp look(state, entry) do
-    case Deadline.within(@answer_ms, &NameExchange.readable_sides/0) do
+  defp look(state) do
+    case if(wanted?(), do: Deadline.within(@answer_ms, &NameExchange.readable_sides/0)) do
       {:error, _busy} -> %{state | still?: false}
-      # The status says that the repair is off, so act as if no topology wanted it.
-      nil -> look(state, nil)
-      sides -> %{compare(state, sides, entry) | seen: sides}
+      # The repair is off: no topology wants it, or `global` can't be read.
+      nil -> Enum.reduce(Map.keys(state.pairs), state, &drop(&2, &1))
+      sides -> %{compare(state, sides) | seen: sides}
     end
   end
 
   # Only connections that both looks have seen count. Nodes may come and go all day, which is no progress for the others.
-  defp compare(%{seen: earlier} = state, sides, entry) do
+  defp compare(%{seen: earlier} = state, sides) do
     lasting = Map.filter(sides, fn {peer, side} -> same_connection?(earlier[peer], side) end)
 
     if Enum.any?(lasting, fn {peer, side} -> side != earlier[peer] end) do
       %{state | still?: false}
     else
-      look_closer(%{state | still?: true}, lasting, entry)
+      look_closer(%{state | still?: true}, lasting)
     end
   end
 
   defp same_connection?(earlier, side), do: earlier != nil and earlier.id == side.id
 
-  defp look_closer(state, sides, entry) do
+  defp look_closer(state, sides) do
     # A peer that exchanges no names stays forgotten, so only an alert guard gives it another pair.
-    state = if alert?(state), do: watch_forgotten(state, sides, entry), else: state
+    state = if alert?(state), do: watch_forgotten(state, sides), else: state
     for {peer, side} <- sides, pair = state.pairs[peer], do: Pair.look(pair, side)
-    %{state | holds: LeakedLock.look(state.holds, entry.topology)}
+    %{state | holds: LeakedLock.look(state.holds)}
   end
 
-  defp watch_forgotten(state, sides, entry) do
+  defp watch_forgotten(state, sides) do
     forgotten = for {peer, %{state: :forgotten}} <- sides, do: peer
-    watch(%{state | done: Map.drop(state.done, forgotten)}, forgotten, entry)
+    watch(%{state | done: Map.drop(state.done, forgotten)}, forgotten)
   end
 
   defp note(state, peer, :done), do: %{drop(state, peer) | done: Map.put(state.done, peer, true)}
@@ -163,15 +160,15 @@ defmodule NativeGossip.Repair.GlobalGuard do
     %{state | unfinished: unfinished, suspected: state.suspected || []}
   end
 
-  defp watch(state, peers, entry) do
+  defp watch(state, peers) do
     new = Enum.reject(peers, &(is_map_key(state.pairs, &1) or is_map_key(state.done, &1)))
-    %{state | pairs: Enum.into(new, state.pairs, &{&1, start_pair(&1, entry)})}
+    %{state | pairs: Enum.into(new, state.pairs, &{&1, start_pair(&1)})}
   end
 
-  defp start_pair(peer, entry) do
+  defp start_pair(peer) do
     # Other versions read this message, so keep its format.
     _sent = Process.send({@name, peer}, {:guarding, node()}, [:noconnect, :nosuspend])
-    Pair.start_link(peer, entry.topology)
+    Pair.start_link(peer)
   end
 
   defp drop(state, peer) do
@@ -213,8 +210,8 @@ defmodule NativeGossip.Repair.GlobalGuard do
   defp publish(events) do
     for event <- warnings() -- events, do: :ets.delete(__MODULE__, event)
 
-    for event <- events, entry = topology(), :ets.insert_new(__MODULE__, {event}) do
-      Event.emit(entry.topology, event)
+    for event <- events, wanted?(), :ets.insert_new(__MODULE__, {event}) do
+      Reporter.report_global(event)
     end
 
     :ok

@@ -7,7 +7,7 @@ defmodule NativeGossip.Repair.LeakedLock do
   # A locker only needs the lock during an exchange. So if it is idle and still has one here, that has leaked.
 
   alias NativeGossip.Otp.Global
-  alias NativeGossip.Topology.{Deadline, Event}
+  alias NativeGossip.Topology.{Deadline, Reporter}
 
   # An exchange may only be slow, and all nodes see its lock. So a locker is only asked at every third look.
   @slow_looks 3
@@ -17,13 +17,13 @@ defmodule NativeGossip.Repair.LeakedLock do
   @type t :: %{Global.hold() => pos_integer}
 
   @doc "Releases the holds on this node that have leaked. Takes the result of the last look."
-  @spec look(t, topology :: term) :: t
-  def look(last, topology) do
+  @spec look(t) :: t
+  def look(last) do
     seen = Map.new(Global.holds(), &{&1, Map.get(last, &1, 0) + 1})
 
     for {hold, looks} <- seen, rem(looks, @slow_looks) == 0, leaked?(hold) do
       :ok = Global.release(hold)
-      Event.emit(topology, {:global_repaired, %{node: node(hold.locker), lock: true}})
+      Reporter.report_global({:global_repaired, %{node: node(hold.locker), lock: true}})
     end
 
     seen

@@ -7,7 +7,7 @@ defmodule NativeGossip.Repair.Pair do
 
   alias NativeGossip.Otp.Global
   alias NativeGossip.Repair.NameExchange
-  alias NativeGossip.Topology.Event
+  alias NativeGossip.Topology.Reporter
 
   # While this end is working, the exchange may only be slow. So the peer is only asked at every fifth look.
   @slow_looks 5
@@ -16,16 +16,16 @@ defmodule NativeGossip.Repair.Pair do
   @max_repairs 3
 
   # `same` counts the looks in a row that saw the `stall`.
-  @enforce_keys [:peer, :guard, :topology]
+  @enforce_keys [:peer, :guard]
   defstruct @enforce_keys ++ [guarded?: false, looks: 0, stall: nil, same: 0, repairs: 0]
 
   @doc """
   The caller gets `{Pair, pid, peer, :unfinished}` after each look that finds the exchange unfinished, and the same with
   `:done` at the end.
   """
-  @spec start_link(peer :: node, topology :: term) :: pid
-  def start_link(peer, topology) do
-    pair = %__MODULE__{peer: peer, guard: self(), topology: topology}
+  @spec start_link(peer :: node) :: pid
+  def start_link(peer) do
+    pair = %__MODULE__{peer: peer, guard: self()}
     spawn_link(fn -> run(pair) end)
   end
 
@@ -103,7 +103,7 @@ defmodule NativeGossip.Repair.Pair do
 
   defp repair(pair) do
     if due?(pair) and NameExchange.restart(pair.peer, pair.stall) do
-      Event.emit(pair.topology, {:global_repaired, %{node: pair.peer}})
+      Reporter.report_global({:global_repaired, %{node: pair.peer}})
       %{pair | stall: nil, repairs: pair.repairs + 1}
     else
       pair

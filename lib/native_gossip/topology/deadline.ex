@@ -6,6 +6,8 @@ defmodule NativeGossip.Topology.Deadline do
   # That process has the caller's priority. Erlang dials at the highest one, and on an overloaded node, each step at a
   # lower one would wait for a whole round of the scheduler.
 
+  alias NativeGossip.Output.Crash
+
   @typedoc "A call that returns `{:ok, result}` if it succeeds."
   @type call :: (... -> term)
 
@@ -78,6 +80,6 @@ defmodule NativeGossip.Topology.Deadline do
   defp safely(function) do
     function.()
   catch
-    kind, reason -> {:error, Exception.format_banner(kind, reason, __STACKTRACE__)}
+    kind, reason -> {:error, Crash.format(kind, reason, __STACKTRACE__)}
   end
 end

@@ -8,7 +8,7 @@ defmodule NativeGossip.Topology.Directory do
 
   alias Cluster.Strategy.State
   alias NativeGossip.{Native, Options}
-  alias NativeGossip.Options.{Enabled, Release}
+  alias NativeGossip.Options.{Enabled, Redacted, Release}
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Entry, Event}
 
@@ -62,6 +62,20 @@ defmodule NativeGossip.Topology.Directory do
   @spec repairing(Options.Schema.repair()) :: [Entry.t()]
   def repairing(repair), do: Enum.filter(all(), &(repair in &1.options.repair))
 
+  @doc "The topology with this name or strategy, or nil. If a name runs twice, it is the first."
+  @spec find(topology :: term | pid) :: Entry.t() | nil
+  def find(wanted), do: Enum.find(all(), &(wanted in [&1.topology, &1.strategy]))
+
+  @doc "The name to assume if the user gives none: that of the only topology, or else `:lan`."
+  @spec default_name() :: term
+  def default_name do
+    case Enum.uniq(Enum.map(all(), & &1.topology)) do
+      [only] -> only
+      _none_or_several -> :lan
+    end
+  end
+
+  @doc "Like `find/1`, but raises if there is no such topology, or more than one."
   @spec find!(topology :: term | pid) :: Entry.t()
   def find!(wanted) do
     entries = all()
@@ -71,7 +85,8 @@ defmodule NativeGossip.Topology.Directory do
         entry
 
       [] ->
-        raise ArgumentError, "#{inspect(wanted)} isn't a running topology. #{running(entries)}"
+        raise ArgumentError,
+              "#{Redacted.show(wanted)} isn't a running topology. #{running(entries)}"
 
       several ->
         raise ArgumentError,

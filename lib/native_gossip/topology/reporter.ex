@@ -1,13 +1,13 @@
 defmodule NativeGossip.Topology.Reporter do
   @moduledoc false
-  # Emits the loop's events, so that a slow telemetry handler or log can't stop the heartbeats. It also adds the facts that
+  # Emits a topology's events, so that a slow telemetry handler or log can't stop the heartbeats. It also adds the facts that
   # the Rust core doesn't have.
 
   use GenServer
 
   alias NativeGossip.Native
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Distribution, Entry, Event, NodeWatch}
+  alias NativeGossip.Topology.{Directory, Distribution, Entry, Event, NodeWatch}
 
   # How many events may wait for a slow handler. With libcluster's debug flag, each heartbeat is an event.
   @backlog 10_000
@@ -20,6 +20,9 @@ defmodule NativeGossip.Topology.Reporter do
   @start_ms 3_000
   @held_causes [:cluster, :filtered | Event.foreign_causes()]
 
+  # In ms. A topology's start waits this long at most for the handlers of its warnings.
+  @start_wait_ms 1_000
+
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
@@ -31,6 +34,29 @@ defmodule NativeGossip.Topology.Reporter do
   def report(entry, event) do
     reporter = Entry.process(entry, :reporter)
     if has_room?(reporter), do: GenServer.cast(reporter, event), else: :ok
+  end
+
+  @doc """
+  Queues the events of a topology's start, and waits a moment for them to be emitted. They may
+  explain why the application's start fails next, which would stop this process.
+  """
+  @spec report_start(Entry.t(), [Event.t()]) :: :ok
+  def report_start(_entry, []), do: :ok
+
+  def report_start(entry, events) do
+    Enum.each(events, &report(entry, &1))
+    request = :gen_server.send_request(Entry.process(entry, :reporter), :emitted?)
+    _yes_or_late = :gen_server.receive_response(request, @start_wait_ms)
+    :ok
+  end
+
+  @doc "Queues an event of the repair `:global`. It is about the whole VM, so one topology emits it."
+  @spec report_global(Event.t()) :: :ok
+  def report_global(event) do
+    case Directory.repairing(:global) do
+      [entry | _others] -> report(entry, event)
+      [] -> :ok
+    end
   end
 
   defp has_room?(nil), do: false
@@ -48,6 +74,9 @@ defmodule NativeGossip.Topology.Reporter do
     Process.send_after(self(), {__MODULE__, :started}, @start_ms)
     {:ok, %{entry: entry, held: [], ends: %{}}}
   end
+
+  @impl true
+  def handle_call(:emitted?, _from, state), do: {:reply, true, state}
 
   # `held` is nil once the start is over. The core's backoff limits how many there are.
   @impl true
@@ -103,9 +132,9 @@ defmodule NativeGossip.Topology.Reporter do
     [Event.refusal(Map.put(fields, :heartbeat_form, entry.heartbeat_form), entry.options)]
   end
 
-  defp expand({:peer_unreachable, fields}, entry) do
+  defp expand({name, fields}, entry) when name in [:peer_unreachable, :peer_still_unreachable] do
     probing? = entry.options.probe and Entry.uses_erlang?(entry)
-    [{:peer_unreachable, Map.put(fields, :probing, probing?)}]
+    [{name, Map.put(fields, :probing, probing?)}]
   end
 
   defp expand({:peer_disconnected, %{reason: :net_tick_timeout} = fields}, entry) do

@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.Seeds do
 
   alias NativeGossip.Native
   alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Dns, Entry, Event, Loop, SeedList, Throttle}
+  alias NativeGossip.Topology.{Dns, Entry, Loop, Reporter, SeedList, Throttle}
 
   # A resolver only asks its second name server after 5 s, so this leaves time for that one to answer.
   @timeout_ms 10_000
@@ -57,7 +57,7 @@ defmodule NativeGossip.Topology.Seeds do
 
   defp report(state, subject, event) do
     {report?, history} = Throttle.check(state.reported[subject], event)
-    if report?, do: Event.emit(state.entry.topology, event)
+    if report?, do: Reporter.report(state.entry, event)
     %{state | reported: Map.put(state.reported, subject, history)}
   end
 

@@ -73,7 +73,7 @@ defmodule NativeGossip.Topology.Setup do
 
   @doc "The setup of a running topology. Without one of that name, it only describes this VM."
   @spec of_topology(term) :: t
-  def of_topology(name), do: of_entry(Enum.find(Directory.all(), &(&1.topology == name)))
+  def of_topology(name), do: of_entry(Directory.find(name))
 
   @doc "For what belongs to no topology, such as a probe. The first one that runs stands for all."
   @spec of_node() :: t

@@ -63,7 +63,7 @@ defmodule NativeGossip.Cluster.Application.ChildTest do
 
   test "a release whose secret was forgotten has a warning everywhere", %{host: host} do
     beam = start(Lan.beam(host, env: [{"RELEASE_NAME", "my_app"}]))
-    assert ["[local_only] " <> _] = Lan.lines(beam, :warning)
+    assert ["[local_only] " <> _] = Lan.await_lines(beam, :warning)
     assert %{findings: 1} = Beam.call(beam, Inside, :gauges, [])
     assert page(beam, beam.name) =~ ~r/1 finding.*alert-danger.*\[local_only\]/s
 

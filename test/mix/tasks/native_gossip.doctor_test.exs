@@ -60,6 +60,15 @@ defmodule Mix.Tasks.NativeGossip.DoctorTest do
         ],
         do: assert_raise(Mix.Error, message, fn -> Doctor.run(~w(#{flags})) end)
 
+    for arguments <- [["--child", "secret: hunter2"], ~w(--child secret: hunter2)] do
+      printed =
+        capture_io(:stderr, fn ->
+          refute assert_raise(Mix.Error, fn -> Doctor.run(arguments) end).message =~ "hunter2"
+        end)
+
+      refute printed =~ "hunter2"
+    end
+
     for options <- [:lan, [second: 6], [to: :host], [config: %{secret: "hunter2"}]] do
       error = assert_raise ArgumentError, ~r/expected/, fn -> NativeGossip.Doctor.run(options) end
       refute error.message =~ "hunter2"

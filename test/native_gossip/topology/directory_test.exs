@@ -21,7 +21,7 @@ defmodule NativeGossip.Topology.DirectoryTest do
     # With the same secret, they still differ in what they accept.
     start(beam, {NativeGossip, config ++ secret})
     Lan.join(beam, config ++ secret)
-    assert ["[topology_twice] topology :lan runs twice" <> _] = Lan.lines(beam, :warning)
+    assert ["[topology_twice] topology :lan runs twice" <> _] = Lan.await_lines(beam, :warning)
     assert warnings(beam) == [[:topology_twice], [:topology_twice]]
 
     :ok = Beam.call(beam, Inside, :stop_cluster, [])

@@ -36,7 +36,8 @@ defmodule NativeGossip.Topology.TurnsTest do
   test "with as many schedulers as the log advises, topologies take no turns" do
     topologies = for n <- 1..3, do: {:"lan#{n}", Topology.spec(FreePort.udp())}
     advice = fn beam -> for {:info, line} <- Beam.logs(beam), line =~ "+SDio", do: line end
-    [line] = advice.(start(:"one@127.0.0.1", topologies, ["+SDio", "4"]))
+    crowded = start(:"one@127.0.0.1", topologies, ["+SDio", "4"])
+    [line] = Await.until("it is logged", fn -> advice.(crowded) end, &(&1 != []))
     [_, advised] = Regex.run(~r/\+SDio (\d+)/, line)
     assert advice.(start(:"other@127.0.0.1", topologies, ["+SDio", advised])) == []
   end

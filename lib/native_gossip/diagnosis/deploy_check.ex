@@ -1,0 +1,108 @@
+defmodule NativeGossip.Diagnosis.DeployCheck do
+  @moduledoc false
+  # Implements `NativeGossip.check!/2`. It only reads the state of this node.
+
+  alias NativeGossip.Diagnosis.{HeldStart, Rules, Snapshot, Thresholds}
+  alias NativeGossip.Options.{Arguments, Redacted, Type}
+  alias NativeGossip.Topology.{Deadline, Directory, Setup}
+
+  # In ms. Each attempt briefly interrupts the process that handles packets.
+  @pause 200
+
+  # In ms. The application controller doesn't answer while it stops an application.
+  @controller_timeout 1_000
+
+  @timeouts 0..4_294_967_295
+
+  @spec run!(application :: atom, keyword) :: :ok
+  def run!(application, options) when is_atom(application) do
+    options = validate!(options)
+    retry!(application, options.topology, now() + options.timeout)
+  end
+
+  def run!(other, _options) do
+    raise ArgumentError, "expected an application like :my_app, got: #{Redacted.show(other)}"
+  end
+
+  defp validate!(options) do
+    milliseconds = &Type.clean({:integer, @timeouts}, &1)
+
+    schema = [
+      topology: {nil, "the name or the pid of a topology", &(is_atom(&1) or is_pid(&1))},
+      timeout: {1_000, "0 to #{@timeouts.last} milliseconds", &(milliseconds.(&1) in @timeouts)}
+    ]
+
+    options = Arguments.validate!(options, schema, "NativeGossip.check!/2")
+    %{options | timeout: milliseconds.(options.timeout)}
+  end
+
+  defp retry!(application, topology, deadline) do
+    snapshot = snapshot(topology || Directory.default_name())
+
+    with {:error, reason} <- judge(application, snapshot) do
+      if now() >= deadline, do: raise(reason)
+      Process.sleep(min(@pause, max(deadline - now(), 0)))
+      retry!(application, topology, deadline)
+    end
+  end
+
+  defp snapshot(topology) do
+    Snapshot.take(Directory.find!(topology), :causes)
+  rescue
+    not_running in ArgumentError -> {:error, not_running}
+  end
+
+  defp judge(application, snapshot) do
+    with :ok <- check_started(application, snapshot), do: check_joined(snapshot)
+  end
+
+  defp check_started(application, snapshot) do
+    started = Deadline.within(@controller_timeout, &Application.started_applications/0)
+
+    cond do
+      not is_list(started) ->
+        {:error, "this node doesn't list its applications. One of them may be stopping"}
+
+      List.keymember?(started, application, 0) ->
+        :ok
+
+      Application.spec(application) == nil ->
+        {:error, "this node has no application #{inspect(application)}"}
+
+      true ->
+        {:error, join(["#{inspect(application)} hasn't started" | why_held(snapshot)])}
+    end
+  end
+
+  # What `Await` waits for, and why those nodes are missing.
+  defp why_held(snapshot) do
+    case {HeldStart.findings(Setup.of_node()), snapshot} do
+      {[], _snapshot} -> []
+      {[held | _], {:ok, %{status: status}}} -> [held | causes(status)]
+      {[held | _], {:error, exception}} -> [held, exception.message]
+    end
+  end
+
+  defp check_joined({:error, exception}), do: {:error, exception.message}
+
+  defp check_joined({:ok, %{peers: peers, status: status}}) do
+    joined? = &(&1.state == :connected and Thresholds.recent?(&1.heard_ms, status.interval_ms))
+
+    if Enum.any?(peers, joined?) do
+      :ok
+    else
+      problem = "topology #{inspect(status.topology)} isn't connected to a peer that it hears"
+      {:error, join([problem | causes(status)])}
+    end
+  end
+
+  # The first warning may only be advice, such as a weak cookie, so the likeliest cause goes first.
+  defp causes(%{findings: findings}) do
+    warnings = Enum.filter(findings, &(&1.level == :warning and &1.code != :start_held))
+    Enum.uniq(Enum.take(Rules.likeliest_causes(findings), 1) ++ Enum.take(warnings, 1))
+  end
+
+  defp join(sentences), do: Enum.join(sentences, ". ")
+
+  defp now, do: System.monotonic_time(:millisecond)
+end

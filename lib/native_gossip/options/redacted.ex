@@ -1,0 +1,46 @@
+defmodule NativeGossip.Options.Redacted do
+  @moduledoc false
+  # Keeps the secret out of error messages, and out of the child specs that supervisors store.
+  #
+  # A supervisor shows its child specs in its state and in the error of a failed start. So the child
+  # `NativeGossip` wraps its options in this struct, which `inspect/1` doesn't open, and names this
+  # module as the one that starts it. A closure would hide them too, but a hot upgrade breaks it.
+  #
+  # Child specs outlive an upgrade, so keep this module's name, its struct and `start_link/1`.
+  # `NativeGossip.Upgrade` leaves it loaded after a downgrade to a version that lacks it.
+
+  @derive {Inspect, only: [:module]}
+  @enforce_keys [:module, :options]
+  defstruct @enforce_keys
+
+  @typedoc "The `options` that `module` is started with."
+  @type t :: %__MODULE__{module: module, options: keyword}
+
+  @doc "Starts the module with its options, either as a child or as a strategy of libcluster."
+  @spec start_link(t | [Cluster.Strategy.State.t()]) :: GenServer.on_start()
+  def start_link(%__MODULE__{module: module, options: options}), do: module.start_link(options)
+
+  def start_link([%{config: %__MODULE__{module: module, options: options}} = cluster]),
+    do: module.start_link([%{cluster | config: options}])
+
+  @doc "The options of a config, whether or not they are wrapped."
+  @spec reveal(t | term) :: term
+  def reveal(%__MODULE__{options: options}), do: options
+  def reveal(options), do: options
+
+  @doc "What an error message says instead of a value that may contain a secret."
+  @spec placeholder() :: String.t()
+  def placeholder, do: "a value that isn't shown because it may contain a secret"
+
+  @doc """
+  Inspects a wrong value for an error message. After a misplaced bracket, any value may contain
+  other options, so one that mentions a secret isn't shown.
+
+      iex> NativeGossip.Options.Redacted.show(["db", secret: "hunter2"])
+      "a value that isn't shown because it may contain a secret"
+  """
+  @spec show(term) :: String.t()
+  def show(value) do
+    if inspect(value) =~ ~r/secret|cookie|password/i, do: placeholder(), else: inspect(value)
+  end
+end

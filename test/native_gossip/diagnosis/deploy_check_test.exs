@@ -1,0 +1,55 @@
+defmodule NativeGossip.Diagnosis.DeployCheckTest do
+  use ExUnit.Case, async: true
+
+  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Lan, OsProcess}
+
+  setup do
+    epmd = Epmd.start_link(address: "127.0.0.1")
+    [a, b] = for n <- ~w(a b), do: Beam.start_link(name: "#{n}@127.0.0.1", epmd_port: epmd.port)
+    %{a: a, b: b, config: [port: FreePort.udp(), multicast_if: "127.0.0.1"]}
+  end
+
+  defp check(beam, application, options \\ [timeout: 0]),
+    do: Beam.call(beam, NativeGossip, :check!, [application, options])
+
+  defp reason(beam, application, options \\ [timeout: 0]),
+    do: assert_raise(RuntimeError, fn -> check(beam, application, options) end).message
+
+  test "it passes once the node has a peer, even if that is frozen", %{a: a, b: b} = context do
+    assert reason(a, :logger) =~ ":lan isn't a running topology. Start the child"
+    Lan.join(a, context.config)
+    assert reason(a, :loger) == "this node has no application :loger"
+    assert reason(a, :logger, topology: :wan, timeout: 0) =~ "Running: :lan"
+    assert reason(a, :logger) =~ ~r/isn't connected to a peer that it hears. .alone/
+
+    Lan.join(b, context.config)
+    assert check(a, :logger, timeout: 60_000) == :ok
+    OsProcess.freeze(b.os_pid)
+    on_exit(fn -> OsProcess.kill(b.os_pid) end)
+    assert check(a, :logger) == :ok
+  end
+
+  test "it fails with a wrong secret, although the nodes are connected",
+       %{a: a, b: b} = context do
+    Lan.join(a, [secret: "the secret of this test"] ++ context.config)
+    Lan.join(b, [secret: "a secret that was mistyped"] ++ context.config)
+    true = Beam.call(a, Node, :connect, [b.name])
+    Await.until("it says why", fn -> reason(a, :logger) end, &(&1 =~ "[undecryptable]"))
+  end
+
+  @tag :slow
+  test "it says what Await waits for", %{a: a} = context do
+    Lan.join(a, context.config)
+    :ok = Beam.call(a, :application, :load, [{:application, :my_app, []}])
+    assert reason(a, :my_app) == ":my_app hasn't started"
+
+    Beam.call(a, :erlang, :spawn, [
+      NativeGossip.Await,
+      :start_link,
+      [[nodes: 2, timeout: 600_000]]
+    ])
+
+    held? = &(&1 =~ ~r/hasn't started. .start_held.*waits for 2 other nodes.*.alone/)
+    Await.until("it says why", fn -> reason(a, :my_app) end, held?)
+  end
+end
