@@ -1,4 +1,4 @@
-# Records what this version returns, for test/native_gossip/output/older_test.exs. In a checkout of any version, run:
+# Records what this version returns, for test/native_gossip/output/legacy_results_test.exs. In a checkout of any version, run:
 #
 #     elixir --name a@127.0.0.1 --cookie ours -S mix run --no-start PATH/record_results.exs FILE
 #

@@ -4,7 +4,7 @@ defmodule NativeGossip.Application do
 
   alias NativeGossip.Telemetry
   alias NativeGossip.Diagnosis.{HeldStart, Witness}
-  alias NativeGossip.Repair.{GlobalGuard, Settled, Sockets}
+  alias NativeGossip.Repair.{GlobalGuard, NameConfirmations, Sockets}
   alias NativeGossip.Topology.LogFilter
 
   @impl true
@@ -15,7 +15,7 @@ defmodule NativeGossip.Application do
     _ = LogFilter.add()
     _table = HeldStart.new()
 
-    Supervisor.start_link([Witness, GlobalGuard, Settled],
+    Supervisor.start_link([Witness, GlobalGuard, NameConfirmations],
       strategy: :one_for_one,
       name: __MODULE__
     )

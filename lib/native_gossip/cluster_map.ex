@@ -13,9 +13,9 @@ defmodule NativeGossip.ClusterMap do
   """
 
   alias NativeGossip.ClusterMap.{Answer, Findings, Html, Nodes, Survey, Text}
-  alias NativeGossip.Diagnosis.{Rules, Table}
+  alias NativeGossip.Diagnosis.{StatusRules, Table}
   alias NativeGossip.Options.Arguments
-  alias NativeGossip.Output.{Json, Older}
+  alias NativeGossip.Output.{Json, LegacyResults}
 
   @enforce_keys [:topology, :node, :at, :timeout_ms, :nodes]
   defstruct @enforce_keys ++ [findings: []]
@@ -103,7 +103,7 @@ defmodule NativeGossip.ClusterMap do
 
     findings = Findings.of(map, answers)
     omitted = if length(map.nodes) == 1, do: omitted -- @may_isolate, else: omitted
-    %{map | findings: Enum.reject(findings, &(&1.code in omitted and Rules.advice?(&1)))}
+    %{map | findings: Enum.reject(findings, &(&1.code in omitted and StatusRules.advice?(&1)))}
   end
 
   @doc "Returns whether all connected nodes answered. Nodes without native_gossip count as answering."
@@ -112,11 +112,11 @@ defmodule NativeGossip.ClusterMap do
 
   @doc "Formats the map for a terminal."
   @spec text(t) :: String.t()
-  def text(map), do: Text.text(Older.cluster_map(map))
+  def text(map), do: Text.text(LegacyResults.cluster_map(map))
 
   @doc "Formats the map as a self-contained HTML page without scripts."
   @spec html(t) :: String.t()
-  def html(map), do: Html.html(Older.cluster_map(map))
+  def html(map), do: Html.html(LegacyResults.cluster_map(map))
 
   @doc "Returns a map that any JSON encoder accepts. `hears` is a list there, and `complete` is added."
   @spec to_map(t) :: map

@@ -13,10 +13,10 @@ defmodule NativeGossip.Epmd do
   An epmd module of your own is never replaced. It can delegate `address_please/3` to this one.
   """
 
-  alias NativeGossip.Options.Address
   alias NativeGossip.Otp
   alias NativeGossip.Resolve.Dialler
   alias NativeGossip.Topology.{Directory, Distribution}
+  alias NativeGossip.Util.Address
 
   # The version of the distribution protocol, since OTP 23.
   @version 6

@@ -1,6 +1,6 @@
 defmodule NativeGossip.Finding do
   alias NativeGossip.Diagnosis.{Advice, Table, Template}
-  alias NativeGossip.Output.Older
+  alias NativeGossip.Output.LegacyResults
   alias NativeGossip.Topology.Setup
 
   @moduledoc """
@@ -76,7 +76,7 @@ defmodule NativeGossip.Finding do
   @doc "Returns a finding of a status, a doctor's report or a `NativeGossip.ClusterMap` as the log prints it."
   @spec sentence(map) :: String.t()
   def sentence(finding) do
-    %{code: code, seen: seen, fix: fix} = Older.finding(finding)
+    %{code: code, seen: seen, fix: fix} = LegacyResults.finding(finding)
     Enum.join(["[#{code}] #{seen}", fix], ". ")
   end
 

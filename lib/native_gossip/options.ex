@@ -8,8 +8,9 @@ defmodule NativeGossip.Options do
       ** (ArgumentError) topology :lan, option :port of NativeGossip.Strategy: expected an integer from 1 to 65535, got: 0
   """
 
-  alias NativeGossip.Options.{Address, Keys, Redacted, Rules, Schema, Type}
+  alias NativeGossip.Options.{Checks, Keys, Redacted, Schema, Type}
   alias NativeGossip.Output.Words
+  alias NativeGossip.Util.Address
 
   @derive {Inspect, except: [:secret]}
   defstruct for {name, spec} <- Schema.all(), do: {name, spec[:default]}
@@ -70,7 +71,7 @@ defmodule NativeGossip.Options do
     values = for {name, spec} <- Schema.all(), do: {name, value!(config, name, spec, topology)}
     options = __MODULE__ |> struct!(values) |> complete(config)
 
-    case Rules.conflict(options) do
+    case Checks.conflict(options) do
       nil -> options
       {name, expected, given} -> refuse!(topology, "option #{inspect(name)}", expected, given)
     end

@@ -4,7 +4,7 @@ defmodule NativeGossip.Otp do
   # `test/native_gossip/otp_test.exs` fails if a release changes one of them. At run time, a function then returns its fallback, which
   # turns off the feature that needs it. `Otp.Global` has the part about `global`.
 
-  alias NativeGossip.Options.Address
+  alias NativeGossip.Util.Address
 
   @type endpoint :: {:inet.ip_address(), :inet.port_number()}
 

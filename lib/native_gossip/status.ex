@@ -27,7 +27,7 @@ defmodule NativeGossip.Status do
   import NativeGossip.Output.Words
 
   alias NativeGossip.{Finding, Options, Peer}
-  alias NativeGossip.Output.{Json, Older, Seeds}
+  alias NativeGossip.Output.{Json, LegacyResults, Seeds}
   alias NativeGossip.Repair.Limits
 
   @fields [
@@ -144,7 +144,7 @@ defmodule NativeGossip.Status do
   """
   @spec to_map(t) :: map
   def to_map(%__MODULE__{} = status) do
-    findings = Enum.map(Older.status(status).findings, &Map.delete(&1, :facts))
+    findings = Enum.map(LegacyResults.status(status).findings, &Map.delete(&1, :facts))
     Json.plain(Map.merge(status, %{incarnation: hex(status.incarnation), findings: findings}))
   end
 
@@ -154,7 +154,7 @@ defmodule NativeGossip.Status do
   @doc false
   @spec lines(t) :: [String.t(), ...]
   def lines(status) do
-    status = Older.status(status)
+    status = LegacyResults.status(status)
 
     sections = [
       node: ["#{status.node || "no name"}"],

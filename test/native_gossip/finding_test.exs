@@ -4,7 +4,7 @@ defmodule NativeGossip.FindingTest do
 
   alias NativeGossip.{Doctor, Events, Finding, Native, Options, Probe, Status}
   alias NativeGossip.ClusterMap.Reports
-  alias NativeGossip.Diagnosis.{Causes, Rules, Table}
+  alias NativeGossip.Diagnosis.{Causes, StatusRules, Table}
   alias NativeGossip.Topology.{Setup, Throttle}
 
   @ip {10, 0, 0, 6}
@@ -96,7 +96,7 @@ defmodule NativeGossip.FindingTest do
   test "the options of today's libcluster are explained" do
     for {option, advice} <- [max_new_node_names: "max_peers", max_clock_skew: "unnecessary"] do
       config = [{option, 100}]
-      [{name, fields}] = Options.Rules.warnings(Options.validate!(config, :lan), config)
+      [{name, fields}] = Options.Checks.warnings(Options.validate!(config, :lan), config)
       assert Events.sentence(name, fields) =~ advice
     end
   end
@@ -139,7 +139,7 @@ defmodule NativeGossip.FindingTest do
       )
 
     facts = %{failing: %{}, problems: [], hidden: [], twin: nil, alone?: true, setup: %Setup{}}
-    Rules.of_topology(status, Enum.into(changes, facts), [])
+    StatusRules.of_topology(status, Enum.into(changes, facts), [])
   end
 
   defp codes(status), do: Enum.map(findings(status, []), & &1.code)

@@ -42,7 +42,7 @@ defmodule NativeGossip.Test.Differential do
     bytes ++
       [
         signed,
-        %{signed | echoes: Enum.to_list(1..8), flags: SignedHeartbeat.leaving()},
+        %{signed | mentions: Enum.to_list(1..8), flags: SignedHeartbeat.leaving()},
         %{signed | later: "later", seq: 0xFFFF_FFFF, flags: 0xFF},
         %{signed | version: 2}
       ]

@@ -4,7 +4,7 @@ defmodule NativeGossip.Test.Loopback do
   @doc "`lo` on Linux, and `lo0` on macOS."
   @spec name :: String.t()
   def name do
-    interfaces = NativeGossip.Options.Address.interfaces(:inet)
+    interfaces = NativeGossip.Util.Address.interfaces(:inet)
     Enum.find(interfaces, &(&1.address == {127, 0, 0, 1})).name
   end
 

@@ -7,7 +7,7 @@ defmodule NativeGossip.Test.SignedHeartbeat do
       sealed:  IV(16) AES-256-CBC(key = SHA-256(secret), PKCS #7)("heartbeat::" ETF trailer)
 
       trailer: "NG" | version 1 (1 byte) | flags (1) | length of the whole trailer (1) | stamp, u64 (8) | label (8)
-               where signed: incarnation (8) | seq, u32 (4) | n (1) | n echoes of 8 bytes | later fields | MAC (16)
+               where signed: incarnation (8) | seq, u32 (4) | n (1) | n mentions of 8 bytes | later fields | MAC (16)
 
       MAC = the first 16 bytes of HMAC-SHA-256(K, "native_gossip heartbeat 1" | form | IV where sealed |
             plaintext up to the MAC)
@@ -25,7 +25,7 @@ defmodule NativeGossip.Test.SignedHeartbeat do
     stamp: nil,
     incarnation: 1,
     seq: 1,
-    echoes: [],
+    mentions: [],
     flags: @signed,
     version: 1,
     later: ""
@@ -38,7 +38,7 @@ defmodule NativeGossip.Test.SignedHeartbeat do
           stamp: non_neg_integer | nil,
           incarnation: non_neg_integer,
           seq: non_neg_integer,
-          echoes: [non_neg_integer],
+          mentions: [non_neg_integer],
           flags: byte,
           version: byte,
           later: binary
@@ -83,10 +83,10 @@ defmodule NativeGossip.Test.SignedHeartbeat do
 
   defp signed_part(heartbeat) do
     if signed?(heartbeat) do
-      echoes = for echo <- heartbeat.echoes, into: "", do: <<echo::64>>
+      mentions = for mention <- heartbeat.mentions, into: "", do: <<mention::64>>
 
-      <<heartbeat.incarnation::64, heartbeat.seq::32, length(heartbeat.echoes)>> <>
-        echoes <> heartbeat.later
+      <<heartbeat.incarnation::64, heartbeat.seq::32, length(heartbeat.mentions)>> <>
+        mentions <> heartbeat.later
     else
       ""
     end
@@ -203,10 +203,10 @@ defmodule NativeGossip.Test.SignedHeartbeat do
 
   defp parse_signed(<<incarnation::64, seq::32, count, rest::binary>>, heartbeat)
        when count <= 8 and byte_size(rest) >= count * 8 + 16 do
-    echoes = binary_part(rest, 0, count * 8)
+    mentions = binary_part(rest, 0, count * 8)
     later = binary_part(rest, count * 8, byte_size(rest) - count * 8 - 16)
-    echoes = for <<echo::64 <- echoes>>, do: echo
-    {:ok, %{heartbeat | incarnation: incarnation, seq: seq, echoes: echoes, later: later}}
+    mentions = for <<mention::64 <- mentions>>, do: mention
+    {:ok, %{heartbeat | incarnation: incarnation, seq: seq, mentions: mentions, later: later}}
   end
 
   defp parse_signed(_rest, _heartbeat), do: {:error, :malformed}

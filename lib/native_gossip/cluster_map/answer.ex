@@ -3,7 +3,7 @@ defmodule NativeGossip.ClusterMap.Answer do
   # One node's contribution to a map. Other versions call `give/1` and read its result, so fields may only be added.
 
   alias NativeGossip.{Peer, Status}
-  alias NativeGossip.ClusterMap.Schema
+  alias NativeGossip.ClusterMap.WireFormat
   alias NativeGossip.Diagnosis.{HeldStart, Snapshot, Thresholds}
   alias NativeGossip.Options.Enabled
   alias NativeGossip.Output.Words
@@ -60,9 +60,9 @@ defmodule NativeGossip.ClusterMap.Answer do
 
     statuses = Enum.map(snapshots, & &1.status)
     findings = findings(statuses)
-    {peers, omitted} = snapshots |> peers() |> Enum.split(Schema.max_items())
+    {peers, omitted} = snapshots |> peers() |> Enum.split(WireFormat.max_items())
 
-    Schema.write({:record, @answer}, %{
+    WireFormat.write({:record, @answer}, %{
       version: Application.spec(:native_gossip, :vsn),
       runs: statuses != [],
       disabled: entries == [] and not Enabled.enabled?(),
@@ -116,6 +116,6 @@ defmodule NativeGossip.ClusterMap.Answer do
 
   @doc "Reads the answer of any version."
   @spec read(term) :: t
-  def read(%{} = answer), do: Schema.read({:record, @answer}, answer)
+  def read(%{} = answer), do: WireFormat.read({:record, @answer}, answer)
   def read(_other), do: read(%{"failure" => "its answer is unreadable"})
 end

@@ -5,14 +5,14 @@ defmodule NativeGossip.ClusterMap.Comparison do
   # A pair is *deaf* if `from` gets no heartbeats from `to`, although `to` is known to send them.
 
   alias NativeGossip.ClusterMap
-  alias NativeGossip.ClusterMap.Pairs
+  alias NativeGossip.ClusterMap.HearingMatrix
   alias NativeGossip.Output.Words
 
   @typedoc "The code and the facts of a finding."
   @type observation :: {atom, keyword}
 
   @doc "Has one finding per node rather than per pair: a cluster that is split in half has thousands of deaf pairs."
-  @spec of_hearing([Pairs.t()]) :: [observation]
+  @spec of_hearing([HearingMatrix.t()]) :: [observation]
   def of_hearing(pairs) do
     deaf = only_in_deaf_pairs(pairs, :from)
     mute = only_in_deaf_pairs(pairs, :to)
@@ -75,7 +75,7 @@ defmodule NativeGossip.ClusterMap.Comparison do
 
   # If the asking node hears this node, its own findings already say why they aren't connected.
   defp needs_finding?(%{status: :not_asked, name: name}, asker) do
-    not Pairs.hears?(asker, name) and name not in List.wrap(asker.connected)
+    not HearingMatrix.hears?(asker, name) and name not in List.wrap(asker.connected)
   end
 
   defp needs_finding?(_node, _asker), do: true

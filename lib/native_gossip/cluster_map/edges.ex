@@ -3,7 +3,7 @@ defmodule NativeGossip.ClusterMap.Edges do
   # The state of the link between each two nodes of a map, as its picture shows it.
 
   alias NativeGossip.ClusterMap
-  alias NativeGossip.ClusterMap.Pairs
+  alias NativeGossip.ClusterMap.HearingMatrix
 
   @typedoc "If it is `:one_way`, heartbeats only pass from `from` to `to`."
   @type t :: %{
@@ -19,7 +19,10 @@ defmodule NativeGossip.ClusterMap.Edges do
     present = Enum.filter(nodes, &(&1.lost_ms == nil))
 
     pairs =
-      map |> Pairs.matrix(present, present) |> Enum.concat() |> Map.new(&{{&1.from, &1.to}, &1})
+      map
+      |> HearingMatrix.matrix(present, present)
+      |> Enum.concat()
+      |> Map.new(&{{&1.from, &1.to}, &1})
 
     frozen = for %{status: :no_answer, name: name} <- present, do: name
     losses = Enum.filter(map.findings, &(&1.code == :lossy))

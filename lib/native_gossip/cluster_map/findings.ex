@@ -4,7 +4,7 @@ defmodule NativeGossip.ClusterMap.Findings do
   # the one that says more stays.
 
   alias NativeGossip.{ClusterMap, Deprecated, Finding}
-  alias NativeGossip.ClusterMap.{Answer, Comparison, Pairs, Reports}
+  alias NativeGossip.ClusterMap.{Answer, Comparison, HearingMatrix, Reports}
   alias NativeGossip.Diagnosis.{Table, Thresholds}
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.Setup
@@ -15,7 +15,7 @@ defmodule NativeGossip.ClusterMap.Findings do
   def of(map, answers) do
     answered = Enum.filter(map.nodes, &(&1.status in [:answered, :no_topology]))
     present = Enum.reject(map.nodes, &(&1.status == :gone))
-    rows = Pairs.matrix(map, answered, present)
+    rows = HearingMatrix.matrix(map, answered, present)
 
     reported =
       answered
@@ -61,7 +61,7 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   # An older version only sends its peers, and sentences about its faults and refusals.
   defp own_findings(node, %{findings: nil}) do
-    links = Pairs.live_links(Map.values(node.hears), node.interval_ms)
+    links = HearingMatrix.live_links(Map.values(node.hears), node.interval_ms)
     lossy = Enum.filter(links, &Thresholds.lossy?/1)
     unconnected = Enum.map(links, & &1.name) -- node.connected
 

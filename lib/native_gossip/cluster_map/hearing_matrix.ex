@@ -1,4 +1,4 @@
-defmodule NativeGossip.ClusterMap.Pairs do
+defmodule NativeGossip.ClusterMap.HearingMatrix do
   @moduledoc false
   # How each node of a map sees each other one. A *link* is what one node reports about one of its peers.
 

@@ -3,7 +3,7 @@ defmodule NativeGossip.ClusterMap.Nodes do
   # The nodes of a map: those that were asked, and those that their answers mention.
 
   alias NativeGossip.ClusterMap
-  alias NativeGossip.ClusterMap.{Answer, Pairs, Survey}
+  alias NativeGossip.ClusterMap.{Answer, HearingMatrix, Survey}
   alias NativeGossip.Options.Enabled
   alias NativeGossip.Output.Words
 
@@ -29,7 +29,7 @@ defmodule NativeGossip.ClusterMap.Nodes do
 
   # A node is gone unless some answer shows that it runs.
   defp mentioned(answers, unasked) do
-    live_links = Enum.flat_map(answers, &Pairs.live_links(&1.hears, &1.interval_ms))
+    live_links = Enum.flat_map(answers, &HearingMatrix.live_links(&1.hears, &1.interval_ms))
     running = Enum.map(live_links, & &1.name) ++ Enum.flat_map(answers, & &1.connected) ++ unasked
 
     answers

@@ -5,7 +5,7 @@ defmodule NativeGossip.ClusterMap.Text do
   import NativeGossip.Output.Words
 
   alias NativeGossip.ClusterMap
-  alias NativeGossip.ClusterMap.{Outline, Pairs}
+  alias NativeGossip.ClusterMap.{HearingMatrix, Outline}
 
   # The last column has no title. It holds a remark about the node, such as "not asked".
   @titles ["node", "connected to", "hears", "on", "worst loss", ""]
@@ -20,7 +20,7 @@ defmodule NativeGossip.ClusterMap.Text do
   defp table(map) do
     nodes = Outline.nodes(map)
     present = Enum.reject(map.nodes, &(&1.status == :gone))
-    rows = Enum.zip_with(nodes, Pairs.matrix(map, nodes, present), &row(map, &1, &2))
+    rows = Enum.zip_with(nodes, HearingMatrix.matrix(map, nodes, present), &row(map, &1, &2))
     Enum.join(columns([@titles | rows]), "\n")
   end
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.ClusterMap.Schema do
+defmodule NativeGossip.ClusterMap.WireFormat do
   @moduledoc false
   # Writes and reads the data that nodes of different versions exchange. It contains only maps with string keys, lists,
   # strings and numbers. A reader ignores unknown keys, and treats a value of the wrong type as missing.

@@ -2,7 +2,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   @moduledoc false
   # Implements `NativeGossip.check!/2`. It only reads the state of this node.
 
-  alias NativeGossip.Diagnosis.{HeldStart, Rules, Snapshot, Thresholds}
+  alias NativeGossip.Diagnosis.{HeldStart, Snapshot, StatusRules, Thresholds}
   alias NativeGossip.Options.{Arguments, Redacted, Type}
   alias NativeGossip.Topology.{Deadline, Directory, Setup}
 
@@ -99,7 +99,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   # The first warning may only be advice, such as a weak cookie, so the likeliest cause goes first.
   defp causes(%{findings: findings}) do
     warnings = Enum.filter(findings, &(&1.level == :warning and &1.code != :start_held))
-    Enum.uniq(Enum.take(Rules.likeliest_causes(findings), 1) ++ Enum.take(warnings, 1))
+    Enum.uniq(Enum.take(StatusRules.likeliest_causes(findings), 1) ++ Enum.take(warnings, 1))
   end
 
   defp join(sentences), do: Enum.join(sentences, ". ")

@@ -4,9 +4,9 @@ defmodule NativeGossip.Diagnosis.EventRules do
 
   alias NativeGossip.{Finding, Probe}
   alias NativeGossip.Diagnosis.Table
-  alias NativeGossip.Options.Address
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Event, EventTable, Setup}
+  alias NativeGossip.Util.Address
 
   @foreign Event.foreign_causes()
   @unreachable [:peer_unreachable, :peer_still_unreachable]

@@ -5,8 +5,8 @@ defmodule NativeGossip.Diagnosis.Evidence do
 
   alias NativeGossip.Finding
   alias NativeGossip.Diagnosis.Template
-  alias NativeGossip.Options.Address
   alias NativeGossip.Output.Words
+  alias NativeGossip.Util.Address
 
   @doc "Adds what is known about the attempt to a finding's text, in parentheses."
   @spec append(Finding.t()) :: Finding.t()

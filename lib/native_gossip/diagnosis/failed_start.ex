@@ -1,12 +1,12 @@
-defmodule NativeGossip.Diagnosis.Shortfall do
+defmodule NativeGossip.Diagnosis.FailedStart do
   @moduledoc false
   # Why a start fails for lack of nodes. No node will be left to ask for its status, so this takes the status's findings, and
   # adds those that a running node would still wait with.
 
   alias NativeGossip.{Finding, Peer}
-  alias NativeGossip.Diagnosis.{Caveats, EventRules, HeldStart, Prober, Rules, Snapshot}
+  alias NativeGossip.Diagnosis.{Caveats, EventRules, HeldStart, Prober, Snapshot, StatusRules}
   alias NativeGossip.Output.{Log, Seeds, Words}
-  alias NativeGossip.Topology.{Deadline, Directory, Entry, Setup, Solitude}
+  alias NativeGossip.Topology.{AloneCheck, Deadline, Directory, Entry, Setup}
 
   # In ms: for all of it, and for each step of a probe.
   @limit_ms 800
@@ -57,7 +57,7 @@ defmodule NativeGossip.Diagnosis.Shortfall do
     with {:ok, snapshot} <- until(deadline, fn -> Snapshot.take(entry, :causes) end) do
       probed = with {:error, _slow} <- until(deadline, fn -> probe(entry, snapshot) end), do: []
       findings = snapshot.status.findings ++ of_seeds(snapshot) ++ probed
-      {:ok, snapshot, Rules.likeliest_causes(findings)}
+      {:ok, snapshot, StatusRules.likeliest_causes(findings)}
     end
   end
 
@@ -74,8 +74,8 @@ defmodule NativeGossip.Diagnosis.Shortfall do
         Enum.map(snapshot.early_faults, &{:fault_raised, &1})
 
     # The status leaves out `:alone` beside any fault, but no other finding says that the seeds only lead here.
-    own? = snapshot.peers == [] and Solitude.own_seeds?(status)
-    alone = if own?, do: Rules.add_alone([], status, snapshot.setup), else: []
+    own? = snapshot.peers == [] and AloneCheck.own_seeds?(status)
+    alone = if own?, do: StatusRules.add_alone([], status, snapshot.setup), else: []
     Enum.map(events, &EventRules.of_event(&1, snapshot.setup)) ++ alone
   end
 
@@ -86,7 +86,7 @@ defmodule NativeGossip.Diagnosis.Shortfall do
     if peer && entry.options.probe && Entry.uses_erlang?(entry) do
       problem = snapshot.failing[peer.name][:problem]
       result = Prober.probe(peer, problem, step_timeout: @step_ms)
-      findings = Rules.of_probe(result, snapshot.failing, snapshot.setup)
+      findings = StatusRules.of_probe(result, snapshot.failing, snapshot.setup)
       Enum.filter(findings, &(&1.level == :warning))
     else
       []

@@ -5,7 +5,7 @@ defmodule NativeGossip.Diagnosis.Prober do
   use GenServer
 
   alias NativeGossip.{Peer, Probe}
-  alias NativeGossip.Diagnosis.{Causes, Rules, Snapshot}
+  alias NativeGossip.Diagnosis.{Causes, Snapshot, StatusRules}
   alias NativeGossip.Topology.{Entry, Reporter, Throttle}
 
   # A probe that finds no cause is repeated after this time. By then, the next attempt may have succeeded, or Erlang may
@@ -81,7 +81,7 @@ defmodule NativeGossip.Diagnosis.Prober do
   defp record(result, failure, failing, prober) do
     Causes.put(failure.peer.name, failure.problem, result)
 
-    if not Rules.side_effect?(result, failing) do
+    if not StatusRules.side_effect?(result, failing) do
       new_problem? = failure.probe == nil
       GenServer.cast(prober, {:found, result, new_problem?})
     end

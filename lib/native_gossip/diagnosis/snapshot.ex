@@ -3,17 +3,17 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   # The facts about a topology at one moment, and the status that follows from them.
 
   alias NativeGossip.{Finding, Native, Peer, Status}
-  alias NativeGossip.Diagnosis.{Causes, HeldStart, MnesiaWatch, Rules}
-  alias NativeGossip.Options.Address
+  alias NativeGossip.Diagnosis.{Causes, HeldStart, MnesiaWatch, StatusRules}
   alias NativeGossip.Repair.{GlobalGuard, Limits}
   alias NativeGossip.Topology.{Directory, Entry, Event, Loop, NodeWatch, Setup}
+  alias NativeGossip.Util.Address
 
   @typedoc "`peers` is empty unless asked for. `early_faults` are those that the seeds have if they get no more time."
   @type t :: %{
           status: Status.t(),
           setup: Setup.t(),
           peers: [Peer.t()],
-          failing: Rules.failing(),
+          failing: StatusRules.failing(),
           early_faults: [map],
           unconnected: non_neg_integer
         }
@@ -108,7 +108,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
         Peer.new(peer, failing[peer.name][:probe], peer.name in reading.hidden)
       end
 
-    findings = Rules.of_topology(status, facts, warnings) ++ HeldStart.findings(setup)
+    findings = StatusRules.of_topology(status, facts, warnings) ++ HeldStart.findings(setup)
 
     %{
       status: %{status | findings: Finding.sort(findings)},

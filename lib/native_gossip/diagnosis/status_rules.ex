@@ -1,12 +1,12 @@
-defmodule NativeGossip.Diagnosis.Rules do
+defmodule NativeGossip.Diagnosis.StatusRules do
   @moduledoc false
   # Turns the present state of a topology into findings, for the status, the doctor and the map. The core has decided
   # which peers have a problem.
 
   alias NativeGossip.{Finding, Otp, Probe, Status}
   alias NativeGossip.Diagnosis.{Causes, EventRules, Evidence, Table, Thresholds}
-  alias NativeGossip.Options.Address
-  alias NativeGossip.Topology.{Event, Setup, Solitude}
+  alias NativeGossip.Topology.{AloneCheck, Event, Setup}
+  alias NativeGossip.Util.Address
 
   @typedoc """
   What the core says is wrong with a peer. A problem of the connection also has the result of its last `probe`, or nil.
@@ -140,10 +140,10 @@ defmodule NativeGossip.Diagnosis.Rules do
   @spec add_alone([Finding.t()], Status.t(), Setup.t()) :: [Finding.t()]
   def add_alone(findings, status, setup) do
     facts = [
-      broadcasts_refused: Solitude.broadcasts_refused?(status),
+      broadcasts_refused: AloneCheck.broadcasts_refused?(status),
       local_only?: Enum.any?(findings, &(&1.code == :local_only)),
-      loopback_only?: not setup.seeds? and Solitude.joined_loopback?(status),
-      own_seeds?: Solitude.own_seeds?(status)
+      loopback_only?: not setup.seeds? and AloneCheck.joined_loopback?(status),
+      own_seeds?: AloneCheck.own_seeds?(status)
     ]
 
     if Enum.all?(findings, &(advice?(&1) or &1.code == :start_held)),

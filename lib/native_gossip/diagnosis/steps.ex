@@ -5,9 +5,9 @@ defmodule NativeGossip.Diagnosis.Steps do
   # A *walk* takes the steps in order, and stops at the first obstacle.
 
   alias NativeGossip.Diagnosis.{Dialling, Evidence, Handshake, PortLookup}
-  alias NativeGossip.Options.Address
   alias NativeGossip.Resolve.{Dialler, Route}
   alias NativeGossip.Topology.{Deadline, Directory, Distribution}
+  alias NativeGossip.Util.Address
 
   # In ms. For the question whether a name has an address of the other family.
   @second_lookup_timeout 1_000

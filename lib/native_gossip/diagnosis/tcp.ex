@@ -2,9 +2,9 @@ defmodule NativeGossip.Diagnosis.Tcp do
   @moduledoc false
   # Opens the connections of a probe, and classifies their errors.
 
-  alias NativeGossip.Options.Address
   alias NativeGossip.Otp
   alias NativeGossip.Topology.Distribution
+  alias NativeGossip.Util.Address
 
   @spec connect(Otp.endpoint(), options :: list, timeout) ::
           {:ok, port} | :refused | :unanswered | {:unreachable, reason :: atom}

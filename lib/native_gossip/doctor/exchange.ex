@@ -10,8 +10,8 @@ defmodule NativeGossip.Doctor.Exchange do
 
   alias NativeGossip.{Options, Status}
   alias NativeGossip.Doctor.TestSocket
-  alias NativeGossip.Options.Address
   alias NativeGossip.Topology.Dns
+  alias NativeGossip.Util.Address
 
   # The external format of %{"native_gossip_doctor" => <<kind, tag::128>>}, up to the kind.
   @prefix <<"heartbeat::", 131, ?t, 1::32, ?m, 20::32, "native_gossip_doctor", ?m, 17::32>>

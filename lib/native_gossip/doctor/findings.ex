@@ -3,9 +3,10 @@ defmodule NativeGossip.Doctor.Findings do
   # Draws conclusions from the doctor's facts.
 
   alias NativeGossip.{Finding, Probe}
-  alias NativeGossip.Diagnosis.{Rules, Table, Thresholds}
+  alias NativeGossip.Diagnosis.{StatusRules, Table, Thresholds}
   alias NativeGossip.Doctor.Examination
-  alias NativeGossip.Options.{Address, Enabled}
+  alias NativeGossip.Options.Enabled
+  alias NativeGossip.Util.Address
 
   @of_connections [:not_connected | Table.codes(:connection)]
 
@@ -27,7 +28,7 @@ defmodule NativeGossip.Doctor.Findings do
     own = for {code, details} <- observed, do: new(code, details, facts.setup)
     all = of_status(facts) ++ of_probes(facts) ++ own
     alone? = alone?(facts)
-    all = if alone?, do: Rules.add_alone(all, facts.status, facts.setup), else: all
+    all = if alone?, do: StatusRules.add_alone(all, facts.status, facts.setup), else: all
     {notes, findings} = all |> Finding.sort() |> Enum.split_with(&note?(&1, alone?))
 
     cond do
@@ -65,7 +66,7 @@ defmodule NativeGossip.Doctor.Findings do
 
   # Packets with another secret are only harmless if this host has peers.
   defp note?(finding, alone?) do
-    Rules.advice?(finding) or (not alone? and of_other_cluster?(finding))
+    StatusRules.advice?(finding) or (not alone? and of_other_cluster?(finding))
   end
 
   # The status lowers the level of refusals that it attributes to another cluster, so their level differs from the table's.
@@ -166,7 +167,7 @@ defmodule NativeGossip.Doctor.Findings do
 
     facts.probes
     |> Enum.reject(&(&1.cause in harmless))
-    |> Enum.flat_map(&Rules.of_probe(&1, facts.failing, facts.setup))
+    |> Enum.flat_map(&StatusRules.of_probe(&1, facts.failing, facts.setup))
   end
 
   # A VM without a name doesn't know the nodes' flags. They may all use TLS, or all run without epmd, so these causes prove

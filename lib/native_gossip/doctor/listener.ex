@@ -6,8 +6,8 @@ defmodule NativeGossip.Doctor.Listener do
   alias NativeGossip.{Native, Status}
   alias NativeGossip.Diagnosis.Snapshot
   alias NativeGossip.Doctor.{Exchange, Plan}
-  alias NativeGossip.Options.Address
   alias NativeGossip.Topology.{Dns, Entry, Loop, SeedList}
+  alias NativeGossip.Util.Address
 
   @opaque t :: {:running, Entry.t()} | {:own, Native.t(), Plan.t(), seeds :: [map]}
 

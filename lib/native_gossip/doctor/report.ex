@@ -10,7 +10,7 @@ defmodule NativeGossip.Doctor.Report do
 
   alias NativeGossip.{Doctor, Finding, Peer, Status}
   alias NativeGossip.Doctor.{Examination, Findings, Text}
-  alias NativeGossip.Output.{Json, Older}
+  alias NativeGossip.Output.{Json, LegacyResults}
 
   @enforce_keys [:facts, :findings]
   defstruct @enforce_keys ++ [notes: []]
@@ -27,7 +27,7 @@ defmodule NativeGossip.Doctor.Report do
   @doc "Formats the report as text, optionally with colours."
   @spec text(t, ansi? :: boolean) :: String.t()
   def text(%__MODULE__{} = report, ansi? \\ false) do
-    Text.text(Older.facts(report.facts), report.findings, notes(report), ansi?)
+    Text.text(LegacyResults.facts(report.facts), report.findings, notes(report), ansi?)
   end
 
   @doc "Formats the report as one line of JSON, with the keys `ok`, `nodes_heard`, `findings`, `notes` and `facts`."

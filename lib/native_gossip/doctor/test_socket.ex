@@ -3,7 +3,7 @@ defmodule NativeGossip.Doctor.TestSocket do
   # A UDP socket for the doctor's test packets, set up like the topology's own. It closes with the calling process.
 
   alias NativeGossip.{Options, Status}
-  alias NativeGossip.Options.Address
+  alias NativeGossip.Util.Address
 
   @type t :: :socket.socket()
   @type result :: :ok | {:error, term}

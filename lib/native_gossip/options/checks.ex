@@ -1,10 +1,11 @@
-defmodule NativeGossip.Options.Rules do
+defmodule NativeGossip.Options.Checks do
   @moduledoc false
   # Which options don't fit together, and which are valid but probably a mistake.
 
   alias NativeGossip.Options
-  alias NativeGossip.Options.{Address, Child, Keys}
+  alias NativeGossip.Options.{Child, Keys}
   alias NativeGossip.Output.Words
+  alias NativeGossip.Util.Address
 
   # In bytes. Anyone who records a heartbeat can test guesses offline, and there is no key stretching: a secret needs
   # the 128 bits of 16 random bytes.

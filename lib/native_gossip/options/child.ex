@@ -3,7 +3,8 @@ defmodule NativeGossip.Options.Child do
   # Turns the options of the child `NativeGossip` into a topology of libcluster, without its strategy. The options aren't
   # validated yet, so they may still be text.
 
-  alias NativeGossip.Options.{Address, Arguments, Release, Schema}
+  alias NativeGossip.Options.{Arguments, Release, Schema}
+  alias NativeGossip.Util.Address
 
   # Without a secret, these would reach other hosts or stop the start, so they are dropped.
   @ignored_without_secret [
@@ -56,7 +57,7 @@ defmodule NativeGossip.Options.Child do
     end
   end
 
-  # This key isn't an option. `Options.Rules` reads it, and raises the finding `local_only` from an info to a warning.
+  # This key isn't an option. `Options.Checks` reads it, and raises the finding `local_only` from an info to a warning.
   defp warning_mark(given) do
     names_loopback? = Address.only_loopback?(List.wrap(Schema.peek(given, :multicast_if)))
 

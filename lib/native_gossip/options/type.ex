@@ -2,7 +2,7 @@ defmodule NativeGossip.Options.Type do
   @moduledoc false
   # The types of option values: how each is parsed, and how error messages describe it.
 
-  alias NativeGossip.Options.Address
+  alias NativeGossip.Util.Address
 
   @type t ::
           {:integer, Range.t()}

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Output.Older do
+defmodule NativeGossip.Output.LegacyResults do
   @moduledoc false
   # During a rolling upgrade, one node prints the results of another. This fills in the fields that earlier versions lack. If
   # a default would be a claim about that node, the field is `:unknown`, which prints nothing.

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Repair.Pair do
+defmodule NativeGossip.Repair.ExchangeWatcher do
   @moduledoc false
   # A process that watches the exchange of names with one peer, repairs it if it stalls, and ends when it is done.
   #
@@ -20,7 +20,7 @@ defmodule NativeGossip.Repair.Pair do
   defstruct @enforce_keys ++ [guarded?: false, looks: 0, stall: nil, same: 0, repairs: 0]
 
   @doc """
-  The caller gets `{Pair, pid, peer, :unfinished}` after each look that finds the exchange unfinished, and the same with
+  The caller gets `{ExchangeWatcher, pid, peer, :unfinished}` after each look that finds the exchange unfinished, and the same with
   `:done` at the end.
   """
   @spec start_link(peer :: node) :: pid

@@ -2,15 +2,15 @@ defmodule NativeGossip.Repair.GlobalGuard do
   @moduledoc false
   # `global` can lose track of a connected node, if one of its own dials fails just as the other node's succeeds, or if a
   # third node introduces the two just after they lost each other. Nothing in Erlang retries, so one lacks the other's names
-  # for good. This process gives each new connection a `Pair` that repairs that, and warns about those that stay unfinished.
+  # for good. This process gives each new connection an `ExchangeWatcher` that repairs that, and warns about those that stay unfinished.
   # It also looks for a `LeakedLock`. There is one guard in each VM, and it only acts while a topology wants the repair `:global`.
   #
   # A *look* reads `global`'s state once for all pairs. If an exchange has advanced since the last look, `global` is at work,
-  # however slowly. Questions would only slow it further, so the pairs and the roll calls wait until it stands still.
+  # however slowly. Questions would only slow it further, so the pairs and the stuck checks wait until it stands still.
 
   use GenServer
 
-  alias NativeGossip.Repair.{LeakedLock, NameExchange, Pair}
+  alias NativeGossip.Repair.{ExchangeWatcher, LeakedLock, NameExchange}
   alias NativeGossip.Topology.{Deadline, Directory, Event, Reporter}
 
   # Nodes of all versions send to this name.
@@ -22,12 +22,12 @@ defmodule NativeGossip.Repair.GlobalGuard do
   @look_ms 2_000
   @answer_ms 1_000
 
-  # Once a pair is overdue, roll calls look for the node that it waits for. Two in a row must agree, which takes 20 s.
+  # Once a pair is overdue, stuck checks look for the node that it waits for. Two in a row must agree, which takes 20 s.
   @overdue_ms 12_000
-  @roll_call_ms 6_000
+  @stuck_check_ms 6_000
 
-  # A connected node is in `pairs` while it is watched, and then in `done`. `unfinished` has the time at which its `Pair`
-  # first said so. `suspected` has the warnings that the last roll call suggested, and is nil if none is scheduled.
+  # A connected node is in `pairs` while it is watched, and then in `done`. `unfinished` has the time at which its `ExchangeWatcher`
+  # first said so. `suspected` has the warnings that the last stuck check suggested, and is nil if none is scheduled.
   # `seen` is the result of the last look, and `still?` says whether no exchange had advanced. `holds` is for `LeakedLock`.
   defstruct looks_left: 0,
             look_scheduled?: false,
@@ -77,7 +77,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   def handle_info({:nodedown, node}, state), do: {:noreply, state |> drop(node) |> wake([])}
 
   def handle_info({:guarding, node}, state) when is_map_key(state.pairs, node) do
-    Pair.guarded(state.pairs[node])
+    ExchangeWatcher.guarded(state.pairs[node])
     {:noreply, state}
   end
 
@@ -87,11 +87,11 @@ defmodule NativeGossip.Repair.GlobalGuard do
   end
 
   # A pair of an earlier connection may have reported just before it was dropped.
-  def handle_info({Pair, pair, peer, news}, state) do
+  def handle_info({ExchangeWatcher, pair, peer, news}, state) do
     {:noreply, if(state.pairs[peer] == pair, do: note(state, peer, news), else: state)}
   end
 
-  def handle_info(:roll_call, state), do: {:noreply, roll_call(state)}
+  def handle_info(:stuck_check, state), do: {:noreply, stuck_check(state)}
   def handle_info(_stray, state), do: {:noreply, state}
 
   defp wanted?, do: Directory.repairing(:global) != []
@@ -143,7 +143,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   defp look_closer(state, sides) do
     # A peer that exchanges no names stays forgotten, so only an alert guard gives it another pair.
     state = if alert?(state), do: watch_forgotten(state, sides), else: state
-    for {peer, side} <- sides, pair = state.pairs[peer], do: Pair.look(pair, side)
+    for {peer, side} <- sides, pair = state.pairs[peer], do: ExchangeWatcher.look(pair, side)
     %{state | holds: LeakedLock.look(state.holds)}
   end
 
@@ -155,7 +155,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   defp note(state, peer, :done), do: %{drop(state, peer) | done: Map.put(state.done, peer, true)}
 
   defp note(state, peer, :unfinished) do
-    if state.suspected == nil, do: schedule(:roll_call, @roll_call_ms)
+    if state.suspected == nil, do: schedule(:stuck_check, @stuck_check_ms)
     unfinished = Map.put_new(state.unfinished, peer, now())
     %{state | unfinished: unfinished, suspected: state.suspected || []}
   end
@@ -168,7 +168,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   defp start_pair(peer) do
     # Other versions read this message, so keep its format.
     _sent = Process.send({@name, peer}, {:guarding, node()}, [:noconnect, :nosuspend])
-    Pair.start_link(peer)
+    ExchangeWatcher.start_link(peer)
   end
 
   defp drop(state, peer) do
@@ -182,11 +182,11 @@ defmodule NativeGossip.Repair.GlobalGuard do
     %{state | pairs: pairs, unfinished: unfinished, done: Map.delete(state.done, peer)}
   end
 
-  defp roll_call(state) when state.unfinished == %{}, do: %{state | suspected: nil}
+  defp stuck_check(state) when state.unfinished == %{}, do: %{state | suspected: nil}
 
-  defp roll_call(state) do
+  defp stuck_check(state) do
     state = if state.still?, do: warn(state), else: state
-    schedule(:roll_call, @roll_call_ms)
+    schedule(:stuck_check, @stuck_check_ms)
     state
   end
 

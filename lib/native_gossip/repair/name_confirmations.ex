@@ -1,4 +1,4 @@
-defmodule NativeGossip.Repair.Settled do
+defmodule NativeGossip.Repair.NameConfirmations do
   @moduledoc false
   # Asks for `Await` whether the names of a connection are settled, and remembers a yes. All callers share one question for
   # each peer, and it outlives them, so even checks with a short timeout get the answer of a slow peer in the end.

@@ -17,9 +17,9 @@ defmodule NativeGossip.Resolve.Dialler do
   # (`t:Native.place/0`). Nothing here waits for a topology's loop.
 
   alias NativeGossip.{Native, Otp}
-  alias NativeGossip.Options.Address
   alias NativeGossip.Resolve.{Hearsay, Route}
   alias NativeGossip.Topology.{Deadline, Directory, Distribution, Entry}
+  alias NativeGossip.Util.Address
 
   @enforce_keys [:name, :host, :family]
   defstruct @enforce_keys
@@ -31,7 +31,7 @@ defmodule NativeGossip.Resolve.Dialler do
   @way_head_start 25
 
   # The rounds of the scheduler that Erlang's way waits for at most: three for the resolver, and two for `:init`.
-  @erlang_turns 5
+  @erlang_yields 5
 
   # The first address may be inside a VPN. It gets enough time to resend a lost packet before the next one is tried.
   @address_head_start 1_200
@@ -199,7 +199,7 @@ defmodule NativeGossip.Resolve.Dialler do
   # Erlang's way waits for processes of normal priority. On an overloaded node, its head start only begins after that.
   defp let_erlang_lead do
     priority = Process.flag(:priority, :normal)
-    for _turn <- 1..@erlang_turns, do: :erlang.yield()
+    for _yield <- 1..@erlang_yields, do: :erlang.yield()
     Process.flag(:priority, priority)
     Process.sleep(@way_head_start)
   end

@@ -4,8 +4,8 @@ defmodule NativeGossip.Resolve.Hearsay do
   # other's heartbeats, so they have to ask.
 
   alias NativeGossip.Native
-  alias NativeGossip.Options.Address
   alias NativeGossip.Topology.{Deadline, Directory, Distribution}
+  alias NativeGossip.Util.Address
 
   # In ms. Peers are asked in turn, since asking all at once would take N³ messages when N nodes start.
   @peer_head_start 100

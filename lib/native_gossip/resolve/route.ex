@@ -3,7 +3,7 @@ defmodule NativeGossip.Resolve.Route do
   # Decides where a node is dialled, and in which order. `Dialler` carries that out.
 
   alias NativeGossip.Native
-  alias NativeGossip.Options.Address
+  alias NativeGossip.Util.Address
 
   @typedoc """
   A *way* is one method of finding a node's address and port.

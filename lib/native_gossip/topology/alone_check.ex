@@ -1,10 +1,10 @@
-defmodule NativeGossip.Topology.Solitude do
+defmodule NativeGossip.Topology.AloneCheck do
   @moduledoc false
   # The facts about a node that hears no other. A status may be the NIF's own, or a `NativeGossip.Status`.
 
   alias NativeGossip.Native
-  alias NativeGossip.Options.Address
   alias NativeGossip.Topology.{Entry, Event}
+  alias NativeGossip.Util.Address
 
   @doc """
   The event for a node that has never had a peer, unless that is to be expected. Only the process that serves the loop may call this.

@@ -3,8 +3,8 @@ defmodule NativeGossip.Topology.Dns do
   # What the name of a seed stands for: its addresses, or if it has none, those of its SRV records' targets.
 
   alias NativeGossip.{Options, Otp}
-  alias NativeGossip.Options.Address
   alias NativeGossip.Topology.Deadline
+  alias NativeGossip.Util.Address
 
   # In ms, for the SRV records and for each target. That is well below the timeout of a name, so a target that gets no answer doesn't cost the others.
   @query_ms 2_000

@@ -3,8 +3,8 @@ defmodule NativeGossip.Topology.Event do
   # Emits the facts that a topology reports, as telemetry events. `EventTable` lists them.
 
   alias NativeGossip.Native
-  alias NativeGossip.Options.NodeName
   alias NativeGossip.Topology.EventTable
+  alias NativeGossip.Util.NodeName
 
   @type name :: atom
   @type t :: {name, fields :: map}

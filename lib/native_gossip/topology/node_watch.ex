@@ -2,7 +2,7 @@ defmodule NativeGossip.Topology.NodeWatch do
   @moduledoc false
   # Decides when to warn about this node's name and cookie.
 
-  alias NativeGossip.Options.{Release, Rules}
+  alias NativeGossip.Options.{Checks, Release}
   alias NativeGossip.Topology.{Entry, Event}
 
   # Long enough for an application that calls Node.start/2 while it starts.
@@ -34,7 +34,7 @@ defmodule NativeGossip.Topology.NodeWatch do
         expected? = Release.eval?() or not entry.options.warn_unnamed
         [{:node_unnamed, %{node: node(), expected: expected?}}]
 
-      Rules.unexpanded?(Atom.to_string(Node.get_cookie())) ->
+      Checks.unexpanded?(Atom.to_string(Node.get_cookie())) ->
         [{:cookie_weak, %{unexpanded: true}}]
 
       accepts_forged_heartbeats?(entry) and generated?(Node.get_cookie()) ->

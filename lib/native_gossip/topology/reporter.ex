@@ -6,8 +6,8 @@ defmodule NativeGossip.Topology.Reporter do
   use GenServer
 
   alias NativeGossip.Native
-  alias NativeGossip.Options.Address
   alias NativeGossip.Topology.{Directory, Distribution, Entry, Event, NodeWatch}
+  alias NativeGossip.Util.Address
 
   # How many events may wait for a slow handler. With libcluster's debug flag, each heartbeat is an event.
   @backlog 10_000

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.Turns do
+defmodule NativeGossip.Topology.SchedulerSharing do
   @moduledoc false
   # Shares the dirty IO schedulers among the loops of a VM. Files and code loading need them too, so loops use at most half.
   # If there are more loops than that, they serve in groups that take turns. The clock says whose turn it is, so the loops
@@ -10,13 +10,13 @@ defmodule NativeGossip.Topology.Turns do
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Directory, Entry, Event}
 
-  @turn_ms 50
+  @shift_ms 50
   @poll_ms 25
 
-  @type turn :: {:serve | :wait, ms :: pos_integer}
+  @type shift :: {:serve | :wait, ms :: pos_integer}
 
   @doc "Whether the loop of a topology may serve now, and for how long."
-  @spec next(Entry.t()) :: turn | :unlimited | {:poll, pause_ms :: pos_integer}
+  @spec next(Entry.t()) :: shift | :unlimited | {:poll, pause_ms :: pos_integer}
   def next(entry) do
     loops = Native.loops()
 
@@ -27,7 +27,7 @@ defmodule NativeGossip.Topology.Turns do
       loops > at_once() ->
         # A topology isn't listed for a moment while it starts or stops. Any turn will do then.
         position = Enum.find_index(Directory.all(), &(&1.table == entry.table)) || 0
-        turn(position, loops, at_once(), System.monotonic_time(:millisecond))
+        shift(position, loops, at_once(), System.monotonic_time(:millisecond))
 
       true ->
         :unlimited
@@ -40,20 +40,20 @@ defmodule NativeGossip.Topology.Turns do
   @doc """
   The turn of the loop at this position among all `loops`, at a time in ms.
 
-      iex> for position <- [0, 1, 4], do: NativeGossip.Topology.Turns.turn(position, 5, 2, 110)
+      iex> for position <- [0, 1, 4], do: NativeGossip.Topology.SchedulerSharing.shift(position, 5, 2, 110)
       [wait: 40, wait: 40, serve: 40]
   """
-  @spec turn(position :: integer, loops :: pos_integer, at_once :: pos_integer, now :: integer) ::
-          turn
-  def turn(position, loops, at_once, now) do
+  @spec shift(position :: integer, loops :: pos_integer, at_once :: pos_integer, now :: integer) ::
+          shift
+  def shift(position, loops, at_once, now) do
     groups = div(loops + at_once - 1, at_once)
     own_group = div(position, at_once)
-    turns_so_far = Integer.floor_div(now, @turn_ms)
-    rest_of_turn = @turn_ms - Integer.mod(now, @turn_ms)
+    shifts_so_far = Integer.floor_div(now, @shift_ms)
+    rest_of_shift = @shift_ms - Integer.mod(now, @shift_ms)
 
-    case Integer.mod(own_group - turns_so_far, groups) do
-      0 -> {:serve, rest_of_turn}
-      turns_ahead -> {:wait, rest_of_turn + (turns_ahead - 1) * @turn_ms}
+    case Integer.mod(own_group - shifts_so_far, groups) do
+      0 -> {:serve, rest_of_shift}
+      shifts_ahead -> {:wait, rest_of_shift + (shifts_ahead - 1) * @shift_ms}
     end
   end
 

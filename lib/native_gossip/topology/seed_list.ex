@@ -4,8 +4,8 @@ defmodule NativeGossip.Topology.SeedList do
   # those of connected peers, because some name servers only give a few records at a time.
 
   alias NativeGossip.Options
-  alias NativeGossip.Options.Address
   alias NativeGossip.Topology.{Dns, Event}
+  alias NativeGossip.Util.Address
 
   # In ms. At a cold start, a service's DNS name has no address until its first node is ready. So for this long, a name
   # that doesn't resolve is `expected`.

@@ -5,8 +5,8 @@ defmodule NativeGossip.Topology.Seeds do
   use GenServer
 
   alias NativeGossip.Native
-  alias NativeGossip.Options.Address
   alias NativeGossip.Topology.{Dns, Entry, Loop, Reporter, SeedList, Throttle}
+  alias NativeGossip.Util.Address
 
   # A resolver only asks its second name server after 5 s, so this leaves time for that one to answer.
   @timeout_ms 10_000

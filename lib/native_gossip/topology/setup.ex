@@ -4,8 +4,9 @@ defmodule NativeGossip.Topology.Setup do
   # nothing is known about.
 
   alias NativeGossip.Options
-  alias NativeGossip.Options.{Address, Release, Rules}
+  alias NativeGossip.Options.{Checks, Release}
   alias NativeGossip.Topology.{Directory, Distribution, Entry}
+  alias NativeGossip.Util.Address
 
   defstruct udp_port: 45_892,
             group_family: :inet,
@@ -61,7 +62,7 @@ defmodule NativeGossip.Topology.Setup do
       | udp_port: options.port,
         group_family: Address.family(options.multicast_addr),
         broadcast?: options.broadcast_only,
-        loopback_only?: Rules.local_only?(options),
+        loopback_only?: Checks.local_only?(options),
         seeds?: options.seeds != [],
         secret?: heartbeat_form != :plain,
         required?: options.authentication == :required,

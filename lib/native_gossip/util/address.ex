@@ -1,4 +1,4 @@
-defmodule NativeGossip.Options.Address do
+defmodule NativeGossip.Util.Address do
   @moduledoc false
   # IP addresses, and those that this host has.
 
@@ -11,11 +11,11 @@ defmodule NativeGossip.Options.Address do
   `:inet.parse_strict_address/1` as `parse_string`. An IPv4-mapped IPv6 address becomes IPv4, because an IPv6 socket can't
   reach it. A zone (`%eth0`) is refused, because the tuple can't hold it.
 
-      iex> NativeGossip.Options.Address.parse("127.1")
+      iex> NativeGossip.Util.Address.parse("127.1")
       {:ok, {127, 0, 0, 1}}
-      iex> NativeGossip.Options.Address.parse("::ffff:10.0.0.1")
+      iex> NativeGossip.Util.Address.parse("::ffff:10.0.0.1")
       {:ok, {10, 0, 0, 1}}
-      iex> NativeGossip.Options.Address.parse("fe80::1%eth0")
+      iex> NativeGossip.Util.Address.parse("fe80::1%eth0")
       :error
   """
   @spec parse(given :: term, (charlist -> {:ok, :inet.ip_address()} | {:error, :einval})) ::
@@ -58,7 +58,7 @@ defmodule NativeGossip.Options.Address do
   @doc """
   Whether this is a list of interfaces that are all the loopback. Each is a name or an address, as in `multicast_if`.
 
-      iex> Enum.map([["lo", {127, 0, 0, 2}], ["lo", "eth0"], [], :all], &NativeGossip.Options.Address.only_loopback?/1)
+      iex> Enum.map([["lo", {127, 0, 0, 2}], ["lo", "eth0"], [], :all], &NativeGossip.Util.Address.only_loopback?/1)
       [true, false, false, false]
   """
   @spec only_loopback?(interfaces :: term) :: boolean

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Options.NodeName do
+defmodule NativeGossip.Util.NodeName do
   @moduledoc false
   # Node names, which are atoms in Erlang and strings in heartbeats.
 

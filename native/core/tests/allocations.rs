@@ -34,7 +34,7 @@ fn iv(peer: u32, seq: u32) -> [u8; 16] {
 }
 
 fn trailer(peer: u32, seq: u32) -> Trailer {
-    let signed = Signed { incarnation: peer.into(), seq, echoes: (1000..1008).collect() };
+    let signed = Signed { incarnation: peer.into(), seq, mentions: (1000..1008).collect() };
     let (stamp, label) = (now(0).wall, Label::default());
     Trailer { is_leaving: false, stamp, label, signed: Some(signed) }
 }

@@ -148,7 +148,7 @@ fn node(name: &str) -> NodeName {
 }
 
 fn trailer() -> Trailer {
-    let signed = Some(Signed { incarnation: 7, seq: 1, echoes: [3, 4].into_iter().collect() });
+    let signed = Some(Signed { incarnation: 7, seq: 1, mentions: [3, 4].into_iter().collect() });
     let (label, stamp) = (Label::of(Some(CLUSTER)), WallTime::from_millis(START));
     Trailer { is_leaving: false, stamp, label, signed }
 }

@@ -197,7 +197,7 @@ impl Senders {
         let signed = Some(Signed {
             incarnation: self.incarnation.wrapping_add(place as u64),
             seq: u32::try_from(turn + 1).unwrap_or(u32::MAX),
-            echoes: Default::default(),
+            mentions: Default::default(),
         });
         let trailer = Trailer { is_leaving: false, stamp, label: self.label, signed };
         packet::encode_with_trailer(name, &trailer, &self.ring, Form::Sealed(iv))

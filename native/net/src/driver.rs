@@ -36,7 +36,7 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 /// Identifies this process, so that its nodes recognise each other's heartbeats.
 static BEAM: LazyLock<u32> = LazyLock::new(rand::random);
 
-/// What is left in the socket after a turn.
+/// What is left in the socket after an iteration.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Backlog {
     None,
@@ -56,8 +56,8 @@ pub struct Driver {
     /// These take effect after the packets that came before them: a goodbye precedes the end of its connection.
     reports: Vec<(NodeName, Report)>,
     review_due: Time,
-    /// When the next turn should begin at the latest.
-    turn_due: Time,
+    /// When the next iteration should begin at the latest.
+    iteration_due: Time,
 }
 
 impl Driver {
@@ -79,7 +79,7 @@ impl Driver {
             commands,
             reports: Vec::new(),
             review_due: Time::ZERO,
-            turn_due: Time::ZERO,
+            iteration_due: Time::ZERO,
         };
         handle.publish_readiness(driver.node.readiness(driver.clock.now()));
         Ok((driver, handle))
@@ -109,7 +109,7 @@ impl Driver {
         let mut headers = Headers::new();
         self.node.set_identity(self.clock.now(), identity);
         self.node.set_debug(debug);
-        // Only the poller reports interface changes, and a slice that ends after one turn never
+        // Only the poller reports interface changes, and a slice that ends after one iteration never
         // sleeps in it.
         self.network.wait(Duration::ZERO)?;
         while !self.handle.is_stopped() {
@@ -117,16 +117,16 @@ impl Driver {
             if self.obey(now) {
                 ends = now.time;
             }
-            let backlog = self.turn(now, &mut headers, &mut announce);
+            let backlog = self.iterate(now, &mut headers, &mut announce);
             if self.node.has_events() {
                 ends = ends.min(began + self.event_delay());
             }
-            let turn_ended = self.clock.time();
-            self.turn_due = self.node.deadline().min(ends).max(turn_ended);
-            if turn_ended >= ends {
+            let iteration_ended = self.clock.time();
+            self.iteration_due = self.node.deadline().min(ends).max(iteration_ended);
+            if iteration_ended >= ends {
                 break;
             }
-            self.sleep(backlog, self.turn_due)?;
+            self.sleep(backlog, self.iteration_due)?;
         }
         self.review_peers();
         Ok(self.node.take_alerts())
@@ -166,13 +166,13 @@ impl Driver {
     }
 
     /// Lets the node do what is due, read a batch of packets, take note of connections, and announce peers.
-    fn turn(
+    fn iterate(
         &mut self,
         now: Now,
         headers: &mut Headers,
         mut announce: impl FnMut(&NodeName),
     ) -> Backlog {
-        self.node.woke_late(now.time - self.turn_due);
+        self.node.woke_late(now.time - self.iteration_due);
         self.node.advance(now, &mut self.network);
         let mut backlog = self.receive(now, headers);
         // A goodbye may wait behind this batch. `now` stands still here, so under a flood, the

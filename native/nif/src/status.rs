@@ -27,7 +27,7 @@ pub(crate) fn status_map<'a>(env: Env<'a>, status: &Status) -> Term<'a> {
         heartbeat_form: atom(env, status.form.name()),
         socket: socket_map(env, &status.socket),
         memberships: memberships.collect::<Vec<_>>(),
-        echo_ms: status.returned_ago.map(millis),
+        echo_ms: status.echoed_ago.map(millis),
         heard_seeds: status.heard_seeds.iter().copied().map(Ip).collect::<Vec<_>>(),
         counters: named(env, status.counters.named()),
         last_refused: named(env, refused.map(|last| (last.cause.name(), refused_map(env, last)))),
@@ -116,7 +116,7 @@ fn membership_map<'a>(env: Env<'a>, membership: &MembershipStatus) -> Term<'a> {
         address: membership.address.map(Ip),
         joined: membership.is_joined,
         broadcast: membership.broadcast.map(Ip),
-        echo_ms: membership.returned_ago.map(millis),
+        echo_ms: membership.echoed_ago.map(millis),
         heard_ms: membership.heard_ago.map(millis),
         faults: membership.faults.iter().map(|fault| fault_map(env, fault)).collect::<Vec<_>>(),
     })

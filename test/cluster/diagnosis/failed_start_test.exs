@@ -129,7 +129,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
     assert await_child(beam, nodes: 0) == :ignore
     assert ["waited " <> _] = Lan.lines(beam, :warning)
 
-    :ok = Beam.call(beam, NativeGossip.Diagnosis.Shortfall, :log, [:lan, 0, _awaited = 0])
+    :ok = Beam.call(beam, NativeGossip.Diagnosis.FailedStart, :log, [:lan, 0, _awaited = 0])
     assert [_waited, advice] = Lan.lines(beam, :warning)
     assert advice =~ "Raise the timeout"
   end

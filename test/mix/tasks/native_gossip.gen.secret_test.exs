@@ -37,7 +37,7 @@ defmodule Mix.Tasks.NativeGossip.Gen.SecretTest do
   test "a strategy accepts the secret without a warning" do
     {stdout, _usage} = run()
     config = [secret: String.trim(stdout)]
-    assert Options.Rules.warnings(Options.validate!(config, :lan), config) == []
+    assert Options.Checks.warnings(Options.validate!(config, :lan), config) == []
   end
 
   test "stderr says what to do with the secret, and does not show it again" do

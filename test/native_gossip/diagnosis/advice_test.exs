@@ -202,7 +202,10 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
 
     for config <- [[cookie: :other], [colour: :blue], [gossip_secret: "x"]] do
       config = [secret: @secret] ++ config
-      [{:option_warning, facts}] = Options.Rules.warnings(Options.validate!(config, :lan), config)
+
+      [{:option_warning, facts}] =
+        Options.Checks.warnings(Options.validate!(config, :lan), config)
+
       assert fix(:unknown_option, facts, setup) =~ ~r/^Remove it/
       refute fix(:unknown_option, facts, setup) =~ ~r/topology|rounds|split/
     end
@@ -210,7 +213,7 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
 
   test "a topology that is pasted into the child is to be unpacked, at a cost" do
     config = [lan: [strategy: NativeGossip.Strategy, config: [secret: @secret]]]
-    [{:option_warning, facts}] = Options.Rules.warnings(Options.validate!(config, :lan), config)
+    [{:option_warning, facts}] = Options.Checks.warnings(Options.validate!(config, :lan), config)
     assert fix(:unknown_option, facts, %Setup{}) =~ ~r/inside its config.*split/
   end
 

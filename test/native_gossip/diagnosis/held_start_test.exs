@@ -2,7 +2,7 @@ defmodule NativeGossip.Diagnosis.HeldStartTest do
   # A wait shows in the status of every topology in this VM.
   use ExUnit.Case
 
-  alias NativeGossip.Diagnosis.{HeldStart, Rules}
+  alias NativeGossip.Diagnosis.{HeldStart, StatusRules}
   alias NativeGossip.Topology.Setup
 
   defp sentence(awaited), do: "#{HeldStart.finding(awaited, [:b@h, :c@h], %Setup{})}"
@@ -20,7 +20,7 @@ defmodule NativeGossip.Diagnosis.HeldStartTest do
   end
 
   test "it is never the cause of missing nodes" do
-    assert Rules.likeliest_causes([HeldStart.finding(1, [], %Setup{})]) == []
+    assert StatusRules.likeliest_causes([HeldStart.finding(1, [], %Setup{})]) == []
   end
 
   test "it ends when the wait returns, raises or is killed" do

@@ -1,8 +1,8 @@
-defmodule NativeGossip.Options.RulesTest do
+defmodule NativeGossip.Options.ChecksTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.Options
-  alias NativeGossip.Options.Rules
+  alias NativeGossip.Options.Checks
 
   test "all addresses must be of the family of multicast_addr" do
     for {option, {v4, v6}} <- [
@@ -121,7 +121,7 @@ defmodule NativeGossip.Options.RulesTest do
   end
 
   defp warnings(config, os \\ :os.type()),
-    do: Rules.warnings(Options.validate!(config, :lan), config, os)
+    do: Checks.warnings(Options.validate!(config, :lan), config, os)
 
   defp refusal(config) do
     assert_raise(ArgumentError, fn -> Options.validate!(config, :lan) end).message

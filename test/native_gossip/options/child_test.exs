@@ -6,7 +6,7 @@ defmodule NativeGossip.Options.ChildTest do
   defp options(given) do
     {:lan, spec} = Options.Child.topology([secret: "the secret of this test"] ++ given)
     options = Options.validate!(spec[:config], :lan)
-    assert Options.Rules.warnings(options, spec[:config]) == []
+    assert Options.Checks.warnings(options, spec[:config]) == []
     {options.multicast_if, options.broadcast_fallback, options.warn_interfaces}
   end
 
@@ -40,7 +40,7 @@ defmodule NativeGossip.Options.ChildTest do
         ] do
       {:lan, [config: config]} = Options.Child.topology([secret: nil] ++ given)
 
-      assert Options.Rules.warnings(Options.validate!(config, :lan), config) ==
+      assert Options.Checks.warnings(Options.validate!(config, :lan), config) ==
                [option_warning: %{warning: :local_only, expected: expected?}]
     end
   end

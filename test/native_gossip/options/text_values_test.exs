@@ -7,7 +7,7 @@ defmodule NativeGossip.Options.TextValuesTest do
   @secret [secret: "the secret of this test"]
 
   defp warnings(config) do
-    for {name, fields} <- Options.Rules.warnings(Options.validate!(config, :lan), config),
+    for {name, fields} <- Options.Checks.warnings(Options.validate!(config, :lan), config),
         do: Events.sentence(name, fields)
   end
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Output.OlderTest do
+defmodule NativeGossip.Output.LegacyResultsTest do
   @moduledoc "During a rolling upgrade, a node prints what an older one returns. `dev/record_results.exs` made the recordings."
   use ExUnit.Case, async: true
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Repair.SettledTest.Case do
+defmodule NativeGossip.Repair.NameConfirmationsTest.Case do
   @moduledoc "What `Await` promises about `global`'s names. A repair takes seconds, so several modules run concurrently."
   use ExUnit.CaseTemplate
 
@@ -9,7 +9,7 @@ defmodule NativeGossip.Repair.SettledTest.Case do
 
   using do
     quote do
-      import NativeGossip.Repair.SettledTest.Case
+      import NativeGossip.Repair.NameConfirmationsTest.Case
 
       alias NativeGossip.Dev.{Await, Beam, OsProcess}
       alias NativeGossip.Test.{Global, LateGreeting}
@@ -68,7 +68,7 @@ defmodule NativeGossip.Repair.SettledTest.Case do
 
   # On a busy machine, the join itself may take long enough to make them old.
   def make_connections_young(beam) do
-    child = [NativeGossip.Application, NativeGossip.Repair.Settled]
+    child = [NativeGossip.Application, NativeGossip.Repair.NameConfirmations]
     :ok = Beam.call(beam, Supervisor, :terminate_child, child)
     {:ok, _pid} = Beam.call(beam, Supervisor, :restart_child, child)
   end
@@ -88,8 +88,11 @@ defmodule NativeGossip.Repair.SettledTest.Case do
 end
 
 for slow <- [:server, :link] do
-  defmodule Module.concat(NativeGossip.Repair.SettledTest, Macro.camelize("slow_#{slow}")) do
-    use NativeGossip.Repair.SettledTest.Case, async: true
+  defmodule Module.concat(
+              NativeGossip.Repair.NameConfirmationsTest,
+              Macro.camelize("slow_#{slow}")
+            ) do
+    use NativeGossip.Repair.NameConfirmationsTest.Case, async: true
 
     @slow slow
 
@@ -124,8 +127,8 @@ for slow <- [:server, :link] do
   end
 end
 
-defmodule NativeGossip.Repair.SettledTest.Frozen do
-  use NativeGossip.Repair.SettledTest.Case, async: true
+defmodule NativeGossip.Repair.NameConfirmationsTest.Frozen do
+  use NativeGossip.Repair.NameConfirmationsTest.Case, async: true
 
   test "a peer that has answered once may freeze, until it reconnects", context do
     %{new: new, owner: owner, beams: beams} = context
@@ -150,7 +153,7 @@ defmodule NativeGossip.Repair.SettledTest.Frozen do
     assert {:error, {:cluster_incomplete, _names_missing}} = start_child(new, 0)
     Beam.crash(context.owner)
 
-    state = fn -> Beam.call(new, :sys, :get_state, [NativeGossip.Repair.Settled]) end
+    state = fn -> Beam.call(new, :sys, :get_state, [NativeGossip.Repair.NameConfirmations]) end
     %{settled: settled} = Await.until("it has its answer", state, &(&1.waiting == %{}))
     refute is_map_key(settled, context.owner.name)
   end
@@ -174,8 +177,8 @@ defmodule NativeGossip.Repair.SettledTest.Frozen do
   end
 end
 
-defmodule NativeGossip.Repair.SettledTest.Old do
-  use NativeGossip.Repair.SettledTest.Case, async: true
+defmodule NativeGossip.Repair.NameConfirmationsTest.Old do
+  use NativeGossip.Repair.NameConfirmationsTest.Case, async: true
 
   test "a peer that was only slow has been asked meanwhile",
        %{new: new, owner: owner} = context do
@@ -213,8 +216,8 @@ defmodule NativeGossip.Repair.SettledTest.Old do
   end
 end
 
-defmodule NativeGossip.Repair.SettledTest.Pings do
-  use NativeGossip.Repair.SettledTest.Case, async: true
+defmodule NativeGossip.Repair.NameConfirmationsTest.Pings do
+  use NativeGossip.Repair.NameConfirmationsTest.Case, async: true
 
   # Whether some checks in a row send no ping.
   defp quiet_checks(beam, nodes) do
@@ -242,8 +245,8 @@ defmodule NativeGossip.Repair.SettledTest.Pings do
   end
 end
 
-defmodule NativeGossip.Repair.SettledTest.Healthy do
-  use NativeGossip.Repair.SettledTest.Case, async: true
+defmodule NativeGossip.Repair.NameConfirmationsTest.Healthy do
+  use NativeGossip.Repair.NameConfirmationsTest.Case, async: true
 
   test "a peer is asked once for each connection", %{new: new, owner: owner} = context do
     join(context)

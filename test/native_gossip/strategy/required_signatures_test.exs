@@ -103,7 +103,7 @@ defmodule NativeGossip.Strategy.RequiredSignaturesTest do
               {[stamp: now() + 10_000], :signature},
               {[incarnation: 2], :signature},
               {[seq: 2], :signature},
-              {[echoes: [1]], :signature},
+              {[mentions: [1]], :signature},
               {[later: "later"], :signature},
               {[flags: SignedHeartbeat.leaving()], :signature},
               {[flags: 0xFF], :signature},
@@ -189,16 +189,16 @@ defmodule NativeGossip.Strategy.RequiredSignaturesTest do
     assert %{unsigned: 0, signed: [0]} = NativeGossip.readiness(strategy)
   end
 
-  test "a node with a wrong clock is refused until it echoes us, and then logged once",
+  test "a node with a wrong clock is refused until it mentions us, and then logged once",
        %{port: port} = context do
     {strategy, us} = start_and_read(port, authentication: :required)
     late = &signed([stamp: now() - 780_000] ++ &1)
 
-    assert judged(context, strategy, [late.(seq: 1), late.(seq: 2, echoes: [us + 1])]) == %{
+    assert judged(context, strategy, [late.(seq: 1), late.(seq: 2, mentions: [us + 1])]) == %{
              stale: 2
            }
 
-    assert judged(context, strategy, [late.(seq: 3, echoes: [us])]) == %{accepted: 1}
+    assert judged(context, strategy, [late.(seq: 3, mentions: [us])]) == %{accepted: 1}
     # Who is known need not prove it again.
     assert judged(context, strategy, [late.(seq: 4), late.(seq: 5)]) == %{accepted: 2}
     line = Events.sentence(:clock_off, %{node: "friend@10.0.0.7", off_ms: -780_000})
@@ -206,14 +206,21 @@ defmodule NativeGossip.Strategy.RequiredSignaturesTest do
     refute_received {:line, :warning, ^line}
   end
 
-  test "a known node whose clock jumps is accepted once it echoes us, and each jump is logged once",
+  test "a known node whose clock jumps is accepted once it mentions us, and each jump is logged once",
        %{port: port} = context do
     {strategy, us} = start_and_read(port, authentication: :required)
     # 11323 days and an hour, of which the time that passes here takes nothing away.
     decades = 978_310_800_000
     back = &signed([stamp: now() - decades, seq: &1] ++ &2)
 
-    packets = [signed(seq: 1), back.(2, []), back.(3, echoes: [us]), back.(4, []), signed(seq: 5)]
+    packets = [
+      signed(seq: 1),
+      back.(2, []),
+      back.(3, mentions: [us]),
+      back.(4, []),
+      signed(seq: 5)
+    ]
+
     assert judged(context, strategy, packets) == %{accepted: 4, stale: 1}
 
     assert_receive {:line, :warning, "[clock] " <> line}

@@ -117,7 +117,7 @@ fn delaying_each_heartbeat_a_little_more_gains_two_minutes_at_most() {
     }
 }
 
-/// Such a node is accepted because it echoes us, and a recording still has the echo.
+/// Such a node is accepted because it mentions us, and a recording still has the mention.
 #[test]
 fn recordings_of_a_node_with_a_wrong_clock_are_refused_after_a_minute() {
     let mut me = Node::start("me@host", 0, 0);
@@ -264,7 +264,7 @@ fn a_withheld_heartbeat_of_a_node_with_a_right_clock_is_refused_after_two_minute
     let mut before = Machine::new("me@here", required(), &[(2, "10.0.0.1")]);
     peer.hear("10.0.0.1", GROUP, &before.next_heartbeat());
     peer.node.report(at(peer.now), &name("me@here"), Report::Watched);
-    // We reboot unnoticed, so the peer echoes us.
+    // We reboot unnoticed, so the peer mentions us.
     let mut me = Machine::new("em@here", required(), &[(2, "10.0.0.1")]);
     me.node.set_identity(at(secs(0)), Some(name("me@here")));
     peer.hear("10.0.0.1", GROUP, &me.next_heartbeat());

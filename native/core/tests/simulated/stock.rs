@@ -220,16 +220,16 @@ fn a_copy_is_no_peer_no_twin_and_no_refusal() {
 #[test]
 fn copies_that_return_do_not_hide_that_a_node_is_deaf() {
     let mut me = Machine::new("me@here", signing(), HERE);
-    let mut returned = 0;
+    let mut echoed = 0;
     for _ in 0..600 {
         for copy in me.pass(millis(100)).into_iter().filter(is_copy) {
             me.hear("10.0.0.1", GROUP, &copy.bytes);
-            returned += 1;
+            echoed += 1;
         }
         me.node.check_liveness(at(me.now), &mut me.wire);
     }
     let is_deaf = |event: &Event| matches!(event, Event::FaultRaised(f) if f.name() == "no_echo");
-    assert!(returned > 0 && me.node.take_log().iter().any(is_deaf));
+    assert!(echoed > 0 && me.node.take_log().iter().any(is_deaf));
 }
 
 #[test]

@@ -158,11 +158,14 @@ impl History {
             _ => {}
         }
         sender.seq = sender.seq.saturating_add(1);
-        // Our own incarnations are small numbers, so that some of these echo us.
+        // Our own incarnations are small numbers, so that some of these mention us.
         let first = sender.seq.into();
-        let echoes = if choice >= 4 { first..first + 8 } else { 0..0 };
-        let signed =
-            Signed { incarnation: sender.incarnation, seq: sender.seq, echoes: echoes.collect() };
+        let mentions = if choice >= 4 { first..first + 8 } else { 0..0 };
+        let signed = Signed {
+            incarnation: sender.incarnation,
+            seq: sender.seq,
+            mentions: mentions.collect(),
+        };
         let trailer = Trailer {
             is_leaving: choice == 7,
             stamp: WallTime::from_millis(now.saturating_add_signed(sender.ahead)),
@@ -253,7 +256,7 @@ impl History {
         assert_eq!(counters.received, self.received);
         assert_eq!(
             counters.received,
-            counters.accepted + counters.copied + counters.returned + refused
+            counters.accepted + counters.copied + counters.echoed + refused
         );
         let deadline = self.engine.deadline();
         assert_eq!(deadline.is_some(), self.is_alive);

@@ -118,7 +118,7 @@ impl Node {
     }
 
     pub(crate) fn wait_for_echo(&self) {
-        wait_until(&self.handle, |counters| counters.returned > 0);
+        wait_until(&self.handle, |counters| counters.echoed > 0);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use super::{interfaces::any_interface, membership::UNRETURNED, scan::Scan};
+use super::{interfaces::any_interface, membership::MISSED_ECHOES, scan::Scan};
 use crate::{
     model::{Fault, Sent, SystemError},
     util::Time,
@@ -12,7 +12,7 @@ pub(super) struct Broadcast {
     target: SocketAddr,
     send_error: Option<SystemError>,
     /// Our heartbeats since the last one that returned.
-    unreturned: u32,
+    missed_echoes: u32,
     /// When another node was heard.
     heard_at: Option<Time>,
     is_deaf: bool,
@@ -20,19 +20,19 @@ pub(super) struct Broadcast {
 
 impl Broadcast {
     pub(super) fn new(target: SocketAddr) -> Self {
-        Self { target, send_error: None, unreturned: 0, heard_at: None, is_deaf: false }
+        Self { target, send_error: None, missed_echoes: 0, heard_at: None, is_deaf: false }
     }
 
     pub(super) fn sent(&mut self, result: Sent) {
         if result.is_ok() {
-            self.unreturned = self.unreturned.saturating_add(1);
+            self.missed_echoes = self.missed_echoes.saturating_add(1);
         }
         self.send_error = result.err();
     }
 
     /// Our own heartbeat returned, or may have been dropped unread.
-    pub(super) fn reset_unreturned(&mut self) {
-        self.unreturned = 0;
+    pub(super) fn reset_missed_echoes(&mut self) {
+        self.missed_echoes = 0;
     }
 
     /// Another node was heard.
@@ -44,7 +44,7 @@ impl Broadcast {
     /// user may have chosen a target in another network, from which nothing returns.
     pub(super) fn check_hearing(&mut self, now: Time, overdue: Duration) {
         let hears_others = self.heard_at.is_some_and(|at| now - at <= overdue);
-        self.is_deaf = self.unreturned > UNRETURNED && !hears_others;
+        self.is_deaf = self.missed_echoes > MISSED_ECHOES && !hears_others;
     }
 
     pub(super) fn faults(&self, scan: &Scan) -> Vec<Fault> {

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// We are deaf once this many heartbeats in a row haven't returned.
-pub(super) const UNRETURNED: u32 = 3;
+pub(super) const MISSED_ECHOES: u32 = 3;
 
 /// Pauses between attempts to heal a membership, until its symptom is gone.
 const REJOIN: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(120));
@@ -41,9 +41,9 @@ pub(super) struct Membership {
     join_error: Option<JoinError>,
     send_error: Option<SystemError>,
     /// Our heartbeats since the last one that returned.
-    unreturned: u32,
+    missed_echoes: u32,
     is_deaf: bool,
-    returned_at: Option<Time>,
+    echoed_at: Option<Time>,
     /// When a node of another host was heard.
     heard_at: Option<Time>,
     /// A peer that was heard here, preferably an expected one. While it is expected, silence here means a fault rather
@@ -60,9 +60,9 @@ impl Membership {
             joined_at: None,
             join_error: None,
             send_error: None,
-            unreturned: 0,
+            missed_echoes: 0,
             is_deaf: false,
-            returned_at: None,
+            echoed_at: None,
             heard_at: None,
             witness: None,
             rejoin: REJOIN,
@@ -94,7 +94,7 @@ impl Membership {
 
     /// Whether our last heartbeat is the first in a row that hasn't returned.
     pub(super) fn has_missed_one(&self) -> bool {
-        self.unreturned == 1
+        self.missed_echoes == 1
     }
 
     /// Why it isn't joined, if the system allows no more memberships.
@@ -123,24 +123,24 @@ impl Membership {
 
     pub(super) fn sent(&mut self, result: Sent) {
         if result.is_ok() {
-            self.unreturned = self.unreturned.saturating_add(1);
+            self.missed_echoes = self.missed_echoes.saturating_add(1);
         }
         self.send_error = result.err();
     }
 
     /// Our own heartbeat returned.
-    pub(super) fn returned(&mut self, now: Time) {
+    pub(super) fn echoed(&mut self, now: Time) {
         if self.is_deaf {
             self.rejoin = REJOIN;
         }
-        self.unreturned = 0;
+        self.missed_echoes = 0;
         self.is_deaf = false;
-        self.returned_at = Some(now);
+        self.echoed_at = Some(now);
     }
 
     /// Our heartbeats may have returned, and been dropped unread.
-    pub(super) fn reset_unreturned(&mut self) {
-        self.unreturned = 0;
+    pub(super) fn reset_missed_echoes(&mut self) {
+        self.missed_echoes = 0;
     }
 
     /// A node of another host was heard.
@@ -169,7 +169,7 @@ impl Membership {
             return None;
         }
         // The last heartbeat may still be on its way, so it takes one more than the limit.
-        if self.unreturned > UNRETURNED {
+        if self.missed_echoes > MISSED_ECHOES {
             return Some(Symptom::Deaf);
         }
         // Silence only counts while we could have heard a peer: after the join, and after the last dropped packet.
@@ -188,7 +188,7 @@ impl Membership {
         symptom: Symptom,
     ) -> Option<Event> {
         self.rejoin.failed(now);
-        self.unreturned = 0;
+        self.missed_echoes = 0;
         if let Symptom::Deaf = symptom {
             self.is_deaf = true;
         }
@@ -220,7 +220,7 @@ impl Membership {
             index: Some(*index),
             address: Some(*address),
             is_joined: self.is_joined(),
-            returned_ago: self.returned_at.map(|at| now - at),
+            echoed_ago: self.echoed_at.map(|at| now - at),
             heard_ago: self.heard_at.map(|at| now - at),
             ..MembershipStatus::default()
         }

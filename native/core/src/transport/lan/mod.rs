@@ -42,6 +42,15 @@ enum Group {
     Broadcast(Broadcast),
 }
 
+/// Whether the broadcast fallback excuses the faults of multicast.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fallback {
+    /// It reaches the peers, so the faults of single interfaces aren't worth a log line.
+    HidesFaults,
+    /// The faults count as if there were no fallback.
+    Ignored,
+}
+
 /// What the transport has yet to take.
 #[derive(Default)]
 struct Outbox {
@@ -127,9 +136,8 @@ impl Lan {
         }
         self.rescan(now, network);
         self.follow_moves(now);
-        // `faults(false)` also counts the faults that a working fallback keeps out of the log.
         let is_calm = news != InterfaceNews::Unknown
-            && self.faults(false).is_empty()
+            && self.faults(Fallback::Ignored).is_empty()
             && !self.moves.is_undecided(now);
         self.scan_at = now + if is_calm { RARE_SCAN_INTERVAL } else { SCAN_INTERVAL };
     }
@@ -201,13 +209,13 @@ impl Lan {
     }
 
     /// Our own heartbeat returned.
-    pub(super) fn returned(&mut self, now: Time, meta: &RecvMeta, channel: Channel) {
+    pub(super) fn echoed(&mut self, now: Time, meta: &RecvMeta, channel: Channel) {
         match &mut self.group {
             Group::Multicast(multicast) if channel == Channel::Group => {
-                multicast.returned(now, meta, &self.scan);
+                multicast.echoed(now, meta, &self.scan);
             }
             Group::Multicast(_) => {}
-            Group::Broadcast(broadcast) => broadcast.reset_unreturned(),
+            Group::Broadcast(broadcast) => broadcast.reset_missed_echoes(),
         }
     }
 
@@ -232,7 +240,7 @@ impl Lan {
     pub(super) fn overrun(&mut self, now: Time) {
         match &mut self.group {
             Group::Multicast(multicast) => multicast.overrun(now),
-            Group::Broadcast(broadcast) => broadcast.reset_unreturned(),
+            Group::Broadcast(broadcast) => broadcast.reset_missed_echoes(),
         }
     }
 }
@@ -247,7 +255,8 @@ impl Lan {
     /// Returns the events since the last call. `fallback_works` says whether peers are reached by the fallback.
     pub(super) fn take_events(&mut self, fallback_works: bool) -> Vec<Event> {
         let mut events = std::mem::take(&mut self.outbox.events);
-        let faults = self.faults(fallback_works);
+        let fallback = if fallback_works { Fallback::HidesFaults } else { Fallback::Ignored };
+        let faults = self.faults(fallback);
         let is_over = |of: &Component| faults.iter().all(|fault| fault.component() != *of);
         for (_, fault) in self.raised.extract_if(.., |component, _| is_over(component)) {
             events.push(Event::FaultCleared(fault));
@@ -261,9 +270,9 @@ impl Lan {
         events
     }
 
-    fn faults(&self, fallback_works: bool) -> Vec<Fault> {
+    fn faults(&self, fallback: Fallback) -> Vec<Fault> {
         match &self.group {
-            Group::Multicast(multicast) => multicast.faults(fallback_works),
+            Group::Multicast(multicast) => multicast.faults(fallback == Fallback::HidesFaults),
             Group::Broadcast(broadcast) => broadcast.faults(&self.scan),
         }
     }

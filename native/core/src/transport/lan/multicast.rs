@@ -179,9 +179,9 @@ impl Multicast {
     }
 
     /// Our own heartbeat returned.
-    pub(super) fn returned(&mut self, now: Time, meta: &RecvMeta, scan: &Scan) {
+    pub(super) fn echoed(&mut self, now: Time, meta: &RecvMeta, scan: &Scan) {
         for membership in self.received_by(meta, scan) {
-            membership.returned(now);
+            membership.echoed(now);
         }
     }
 
@@ -200,7 +200,7 @@ impl Multicast {
     pub(super) fn overrun(&mut self, now: Time) {
         self.overrun_at = now;
         for membership in &mut self.memberships {
-            membership.reset_unreturned();
+            membership.reset_missed_echoes();
         }
     }
 

@@ -130,7 +130,7 @@ fn an_echo_without_its_interface_only_counts_for_the_interface_that_sent_it() {
         let now = secs(s);
         host.send(now);
         host.network.take_calls();
-        host.lan.returned(now, &meta(tun0().address, None), Channel::Group);
+        host.lan.echoed(now, &meta(tun0().address, None), Channel::Group);
         host.heal(now);
     }
     assert_eq!(host.network.take_calls(), ["leave on eth0", "join on eth0"]);
@@ -202,7 +202,7 @@ fn a_missing_echo_stays_a_fault_until_a_heartbeat_returns() {
     let fault = Fault::Deaf { group: GROUP, interface: eth0() };
     assert_eq!(host.take_events(), [Event::FaultRaised(fault.clone())]);
     host.lan.overrun(secs(5));
-    host.lan.returned(secs(6), &meta([10, 0, 0, 1], Some(2)), Channel::Group);
+    host.lan.echoed(secs(6), &meta([10, 0, 0, 1], Some(2)), Channel::Group);
     host.report(secs(6));
     assert_eq!(host.take_events(), [Event::FaultCleared(fault)]);
 }
@@ -220,7 +220,7 @@ fn a_membership_that_is_lost_again_and_again_heals_each_time_within_fifteen_seco
         let now = secs(s);
         host.send(now);
         if !is_lost {
-            host.lan.returned(now, &meta([10, 0, 0, 1], Some(2)), Channel::Group);
+            host.lan.echoed(now, &meta([10, 0, 0, 1], Some(2)), Channel::Group);
         }
         host.heal(now);
         if host.network.take_calls().contains(&"join on eth0".into()) {
@@ -238,8 +238,8 @@ fn if_the_interfaces_cannot_be_listed_the_system_chooses_one() {
     assert_eq!(host.scan(0, &[eth0()], Some(&eth0())), ["join on default"]);
     let now = secs(1);
     host.send(now);
-    host.lan.returned(now, &meta([10, 0, 0, 1], Some(2)), Channel::Group);
-    assert!(host.lan.status(now, |_| false)[0].returned_ago.is_some());
+    host.lan.echoed(now, &meta([10, 0, 0, 1], Some(2)), Channel::Group);
+    assert!(host.lan.status(now, |_| false)[0].echoed_ago.is_some());
     host.network.take_calls();
     host.network.refuse(&[]);
     assert_eq!(host.scan(2, &[eth0()], Some(&eth0())), ["leave on default", "join on eth0"]);

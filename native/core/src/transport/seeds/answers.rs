@@ -31,7 +31,7 @@ pub(super) struct Answer {
 pub(super) struct Alarm {
     alone_since: Option<Time>,
     /// Our own heartbeat has come back from an address that is no seed.
-    has_returned_by_nat: bool,
+    is_echo_by_nat: bool,
     /// The fault that was raised, and not cleared yet.
     fault: Option<Fault>,
 }
@@ -81,9 +81,9 @@ impl Seeds {
     }
 
     /// A heartbeat that we sent to a seed has come back from this address.
-    pub(in crate::transport) fn returned(&mut self, source: IpAddr) {
+    pub(in crate::transport) fn echoed(&mut self, source: IpAddr) {
         self.answered(source);
-        self.alarm.has_returned_by_nat |= !self.has(source);
+        self.alarm.is_echo_by_nat |= !self.has(source);
     }
 
     /// The seeds at which a peer was heard within this time, and hasn't left since.
@@ -126,8 +126,8 @@ impl Seeds {
         let silent: Vec<_> = self.seeds.iter().enumerate().filter(is_silent).collect();
 
         // Behind NAT, one of the seeds is this node, and we can't tell which.
-        let is_among_them = self.alarm.has_returned_by_nat
-            && !self.seeds.iter().any(|seed| is_ours(seed.address.ip()));
+        let is_among_them =
+            self.alarm.is_echo_by_nat && !self.seeds.iter().any(|seed| is_ours(seed.address.ip()));
         (silent.len() > usize::from(is_among_them)).then(|| Fault::SeedsSilent {
             some: silent.iter().take(NAMED_IN_FAULT).map(|(_, seed)| seed.address).collect(),
         })
