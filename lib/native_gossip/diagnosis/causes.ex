@@ -4,6 +4,8 @@ defmodule NativeGossip.Diagnosis.Causes do
   # peer has a problem at all, and since when, is the core's decision: readers ask only for facts of that age.
   # While the application is stopped, nothing is known.
 
+  alias NativeGossip.Util.Clock
+
   # Any node that tries to connect can add a fact, so the table needs a limit.
   @max_facts 4_000
 
@@ -27,7 +29,7 @@ defmodule NativeGossip.Diagnosis.Causes do
   @spec put(node | String.t(), kind, fact :: term) :: :ok
   def put(node, kind, fact) do
     if :ets.info(__MODULE__, :size) >= @max_facts, do: :ets.delete_all_objects(__MODULE__)
-    true = :ets.insert(__MODULE__, {{"#{node}", kind}, {fact, now()}})
+    true = :ets.insert(__MODULE__, {{"#{node}", kind}, {fact, Clock.now()}})
     :ok
   rescue
     ArgumentError -> :ok
@@ -37,7 +39,7 @@ defmodule NativeGossip.Diagnosis.Causes do
   @spec get(node | String.t(), kind, max_age_ms :: integer) :: term
   def get(node, kind, max_age_ms \\ @default_age_ms) do
     {fact, at} = :ets.lookup_element(__MODULE__, {"#{node}", kind}, 2)
-    if now() - at <= max_age_ms, do: fact
+    if Clock.now() - at <= max_age_ms, do: fact
   rescue
     ArgumentError -> nil
   end
@@ -49,6 +51,4 @@ defmodule NativeGossip.Diagnosis.Causes do
       attempt -> attempt
     end
   end
-
-  defp now, do: System.monotonic_time(:millisecond)
 end

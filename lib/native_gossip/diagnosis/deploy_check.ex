@@ -5,6 +5,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   alias NativeGossip.Diagnosis.{HeldStart, Snapshot, StatusRules, Thresholds}
   alias NativeGossip.Options.{Arguments, Redacted, Type}
   alias NativeGossip.Topology.{Deadline, Directory, Setup}
+  alias NativeGossip.Util.Clock
 
   # In ms. Each attempt briefly interrupts the process that handles packets.
   @pause 200
@@ -17,7 +18,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   @spec run!(application :: atom, keyword) :: :ok
   def run!(application, options) when is_atom(application) do
     options = validate!(options)
-    retry!(application, options.topology, now() + options.timeout)
+    retry!(application, options.topology, Clock.now() + options.timeout)
   end
 
   def run!(other, _options) do
@@ -40,8 +41,8 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
     snapshot = snapshot(topology || Directory.default_name())
 
     with {:error, reason} <- judge(application, snapshot) do
-      if now() >= deadline, do: raise(reason)
-      Process.sleep(min(@pause, max(deadline - now(), 0)))
+      if Clock.now() >= deadline, do: raise(reason)
+      Process.sleep(min(@pause, max(deadline - Clock.now(), 0)))
       retry!(application, topology, deadline)
     end
   end
@@ -103,6 +104,4 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   end
 
   defp join(sentences), do: Enum.join(sentences, ". ")
-
-  defp now, do: System.monotonic_time(:millisecond)
 end

@@ -7,6 +7,7 @@ defmodule NativeGossip.Diagnosis.FailedStart do
   alias NativeGossip.Diagnosis.{Caveats, EventRules, HeldStart, Prober, Snapshot, StatusRules}
   alias NativeGossip.Output.{Log, Seeds, Words}
   alias NativeGossip.Topology.{AloneCheck, Deadline, Directory, Entry, Setup}
+  alias NativeGossip.Util.Clock
 
   # In ms: for all of it, and for each step of a probe.
   @limit_ms 800
@@ -20,7 +21,7 @@ defmodule NativeGossip.Diagnosis.FailedStart do
   @doc "Logs the likeliest cause, and what this node has heard. The search takes #{@limit_ms} ms at most."
   @spec log(topology :: atom, waited_ms :: non_neg_integer, HeldStart.awaited()) :: :ok
   def log(topology, waited_ms, awaited) do
-    deadline = now() + @limit_ms
+    deadline = Clock.now() + @limit_ms
     Process.sleep(max(@shortest_wait_ms - waited_ms, 0))
     outcome = examine(Directory.find(topology), deadline)
     connected = Node.list()
@@ -113,7 +114,5 @@ defmodule NativeGossip.Diagnosis.FailedStart do
     Finding.new(:no_topology, facts, Setup.of_node())
   end
 
-  defp until(deadline, function), do: Deadline.within(max(deadline - now(), 0), function)
-
-  defp now, do: System.monotonic_time(:millisecond)
+  defp until(deadline, function), do: Deadline.within(max(deadline - Clock.now(), 0), function)
 end

@@ -8,6 +8,7 @@ defmodule NativeGossip.Diagnosis.Handshake do
   alias NativeGossip.Diagnosis.{Dialling, Tcp}
   alias NativeGossip.Otp
   alias NativeGossip.Topology.Distribution
+  alias NativeGossip.Util.NodeName
 
   # The probe needs a name of its own: given this node's name, the other node would end a connection that it has to this
   # node. The other node makes an atom of the name, so it is the same for all probes.
@@ -51,8 +52,7 @@ defmodule NativeGossip.Diagnosis.Handshake do
   end
 
   defp send_name(socket, ours) do
-    host = "#{ours}" |> String.split("@") |> List.last()
-    name = "#{@name}@#{host}"
+    name = "#{@name}@#{NodeName.host(ours)}"
     creation = 0
 
     hello =

@@ -4,6 +4,7 @@ defmodule NativeGossip.Diagnosis.PortLookup do
 
   alias NativeGossip.Diagnosis.{Dialling, Tcp}
   alias NativeGossip.Topology.Deadline
+  alias NativeGossip.Util.Clock
 
   # Requests and the answer of epmd's protocol.
   @port_request ?z
@@ -80,7 +81,7 @@ defmodule NativeGossip.Diagnosis.PortLookup do
     case Tcp.connect({facts.address, facts.epmd_port}, [], facts.timeout_ms) do
       {:ok, socket} ->
         _ = :gen_tcp.send(socket, [<<byte_size(request)::16>>, request])
-        read_all(socket, now() + facts.timeout_ms, "")
+        read_all(socket, Clock.now() + facts.timeout_ms, "")
 
       failure ->
         failure
@@ -89,7 +90,7 @@ defmodule NativeGossip.Diagnosis.PortLookup do
 
   # Epmd closes the connection after its answer.
   defp read_all(socket, deadline, answer) do
-    case :gen_tcp.recv(socket, 0, max(deadline - now(), 0)) do
+    case :gen_tcp.recv(socket, 0, max(deadline - Clock.now(), 0)) do
       {:ok, data} when byte_size(answer) < @longest_answer ->
         read_all(socket, deadline, answer <> data)
 
@@ -100,6 +101,4 @@ defmodule NativeGossip.Diagnosis.PortLookup do
         {:ok, answer}
     end
   end
-
-  defp now, do: System.monotonic_time(:millisecond)
 end

@@ -11,7 +11,7 @@ defmodule NativeGossip.Doctor.Exchange do
   alias NativeGossip.{Options, Status}
   alias NativeGossip.Doctor.TestSocket
   alias NativeGossip.Topology.Dns
-  alias NativeGossip.Util.Address
+  alias NativeGossip.Util.{Address, Clock}
 
   # The external format of %{"native_gossip_doctor" => <<kind, tag::128>>}, up to the kind.
   @prefix <<"heartbeat::", 131, ?t, 1::32, ?m, 20::32, "native_gossip_doctor", ?m, 17::32>>
@@ -91,7 +91,7 @@ defmodule NativeGossip.Doctor.Exchange do
   end
 
   defp collect_answers(socket, test_id) do
-    deadline = System.monotonic_time(:millisecond) + @last_answer_ms
+    deadline = Clock.now() + @last_answer_ms
 
     for {<<@prefix, kind, ^test_id::binary-size(15), round>>, source} <-
           TestSocket.stream(socket, deadline) do

@@ -7,7 +7,7 @@ defmodule NativeGossip.Doctor.Listener do
   alias NativeGossip.Diagnosis.Snapshot
   alias NativeGossip.Doctor.{Exchange, Plan}
   alias NativeGossip.Topology.{Dns, Entry, Loop, SeedList}
-  alias NativeGossip.Util.Address
+  alias NativeGossip.Util.{Address, Clock}
 
   @opaque t :: {:running, Entry.t()} | {:own, Native.t(), Plan.t(), seeds :: [map]}
 
@@ -60,14 +60,14 @@ defmodule NativeGossip.Doctor.Listener do
   @doc "Listens until a monotonic time, and returns what is known then."
   @spec listen(t, deadline_ms :: integer) :: Snapshot.t()
   def listen({:running, entry}, deadline) do
-    Process.sleep(max(deadline - now(), 0))
+    Process.sleep(max(deadline - Clock.now(), 0))
     Snapshot.take!(entry, :peers)
   end
 
   def listen({:own, native, plan, seeds} = listener, deadline) do
     serve(native)
 
-    if now() < deadline do
+    if Clock.now() < deadline do
       listen(listener, deadline)
     else
       native
@@ -87,7 +87,7 @@ defmodule NativeGossip.Doctor.Listener do
     heard_before = Native.counters(native).doctor
 
     case Exchange.send_to_self(plan.options, membership) do
-      :ok -> await_echo(native, heard_before, now() + @echo_timeout)
+      :ok -> await_echo(native, heard_before, Clock.now() + @echo_timeout)
       unsent_or_untested -> unsent_or_untested
     end
   end
@@ -97,7 +97,7 @@ defmodule NativeGossip.Doctor.Listener do
 
     cond do
       Native.counters(native).doctor > heard_before -> :heard
-      now() < deadline -> await_echo(native, heard_before, deadline)
+      Clock.now() < deadline -> await_echo(native, heard_before, deadline)
       true -> :unheard
     end
   end
@@ -114,6 +114,4 @@ defmodule NativeGossip.Doctor.Listener do
     {_status, _events} = Native.serve(native, :nonode@nohost, _debug? = false, @slice)
     :ok
   end
-
-  defp now, do: System.monotonic_time(:millisecond)
 end

@@ -3,7 +3,7 @@ defmodule NativeGossip.Doctor.TestSocket do
   # A UDP socket for the doctor's test packets, set up like the topology's own. It closes with the calling process.
 
   alias NativeGossip.{Options, Status}
-  alias NativeGossip.Util.Address
+  alias NativeGossip.Util.{Address, Clock}
 
   @type t :: :socket.socket()
   @type result :: :ok | {:error, term}
@@ -70,7 +70,7 @@ defmodule NativeGossip.Doctor.TestSocket do
   @doc "Streams the packets that arrive until a monotonic time, each with its source."
   @spec stream(t, deadline_ms :: integer) :: Enumerable.t()
   def stream(socket, deadline) do
-    Stream.repeatedly(fn -> deadline - System.monotonic_time(:millisecond) end)
+    Stream.repeatedly(fn -> deadline - Clock.now() end)
     |> Stream.take_while(fn time_left -> time_left > 0 end)
     |> Stream.flat_map(&receive_one(socket, &1))
   end

@@ -2,6 +2,8 @@ defmodule NativeGossip.Output.Words do
   @moduledoc false
   # Formats addresses, names and durations for people.
 
+  alias NativeGossip.Util.NodeName
+
   @doc """
   An address, with or without a port.
 
@@ -86,9 +88,10 @@ defmodule NativeGossip.Output.Words do
   def node_name(node) when is_atom(node), do: printable(inspect(node))
 
   def node_name(name) do
-    node_name(String.to_existing_atom(name))
-  rescue
-    ArgumentError -> ":" <> printable(inspect(name))
+    case NodeName.existing_atom(name) do
+      nil -> ":" <> printable(inspect(name))
+      node -> node_name(node)
+    end
   end
 
   @doc ~S"""

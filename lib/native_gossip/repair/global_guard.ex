@@ -12,6 +12,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   alias NativeGossip.Repair.{ExchangeWatcher, LeakedLock, NameExchange}
   alias NativeGossip.Topology.{Deadline, Directory, Event, Reporter}
+  alias NativeGossip.Util.Clock
 
   # Nodes of all versions send to this name.
   @name NativeGossip.Topology.GlobalGuard
@@ -156,7 +157,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   defp note(state, peer, :unfinished) do
     if state.suspected == nil, do: schedule(:stuck_check, @stuck_check_ms)
-    unfinished = Map.put_new(state.unfinished, peer, now())
+    unfinished = Map.put_new(state.unfinished, peer, Clock.now())
     %{state | unfinished: unfinished, suspected: state.suspected || []}
   end
 
@@ -191,7 +192,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   end
 
   defp warn(state) do
-    overdue = for {peer, since} <- state.unfinished, now() - since >= @overdue_ms, do: peer
+    overdue = for {peer, since} <- state.unfinished, Clock.now() - since >= @overdue_ms, do: peer
     suspected = suspects(overdue)
     publish(Enum.filter(suspected, &(&1 in state.suspected)))
     %{state | suspected: suspected}
@@ -223,6 +224,4 @@ defmodule NativeGossip.Repair.GlobalGuard do
     _timer = Process.send_after(self(), message, ms)
     :ok
   end
-
-  defp now, do: System.monotonic_time(:millisecond)
 end

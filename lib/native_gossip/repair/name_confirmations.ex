@@ -7,6 +7,7 @@ defmodule NativeGossip.Repair.NameConfirmations do
 
   alias NativeGossip.Otp.Global
   alias NativeGossip.Repair.NameExchange
+  alias NativeGossip.Util.Clock
 
   # In ms. A silent peer may still owe the answer to `global`'s greeting, or may have frozen long after it. Only the age of
   # the connection tells these apart.
@@ -62,7 +63,7 @@ defmodule NativeGossip.Repair.NameConfirmations do
   @impl true
   def init([]) do
     :ok = :net_kernel.monitor_nodes(true)
-    {:ok, %__MODULE__{since: Map.new(Node.list(), &{&1, now()})}}
+    {:ok, %__MODULE__{since: Map.new(Node.list(), &{&1, Clock.now()})}}
   end
 
   @impl true
@@ -85,7 +86,7 @@ defmodule NativeGossip.Repair.NameConfirmations do
     %{state | since: since, waiting: Map.put(state.waiting, question, [from])}
   end
 
-  defp old?(state, peer), do: now() - Map.get(state.since, peer, now()) >= @old_ms
+  defp old?(state, peer), do: Clock.now() - Map.get(state.since, peer, Clock.now()) >= @old_ms
 
   @impl true
   def handle_info({:answer, {peer, side} = question, settled?}, state) do
@@ -98,7 +99,7 @@ defmodule NativeGossip.Repair.NameConfirmations do
     {:noreply, if(remember?, do: put_in(state.settled[peer], side), else: state)}
   end
 
-  def handle_info({:nodeup, peer}, state), do: {:noreply, put_in(state.since[peer], now())}
+  def handle_info({:nodeup, peer}, state), do: {:noreply, put_in(state.since[peer], Clock.now())}
 
   def handle_info({:nodedown, peer}, state) do
     {:noreply,
@@ -106,6 +107,4 @@ defmodule NativeGossip.Repair.NameConfirmations do
   end
 
   def handle_info(_stray, state), do: {:noreply, state}
-
-  defp now, do: System.monotonic_time(:millisecond)
 end

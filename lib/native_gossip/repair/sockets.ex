@@ -17,6 +17,7 @@ defmodule NativeGossip.Repair.Sockets do
   alias NativeGossip.Otp
   alias NativeGossip.Repair.{GlobalGuard, RetryCap, TcpInfo}
   alias NativeGossip.Topology.{Distribution, Entry}
+  alias NativeGossip.Util.Clock
 
   # All times are in ms. A *look* walks all connections. The first pauses of TCP are short, so the cap may come this late.
   @slow_tick 2_000
@@ -47,7 +48,7 @@ defmodule NativeGossip.Repair.Sockets do
     :ok = :net_kernel.monitor_nodes(true, node_type: :all)
     {capped, limits} = abilities()
     Entry.put_note(entry, :socket_limits, limits)
-    {:ok, %__MODULE__{capped: capped, capped_at: now()}, 0}
+    {:ok, %__MODULE__{capped: capped, capped_at: Clock.now()}, 0}
   end
 
   defp abilities do
@@ -113,7 +114,7 @@ defmodule NativeGossip.Repair.Sockets do
 
       known ->
         Process.flag(:priority, :high)
-        state = follow(%__MODULE__{capped: nil, capped_at: now(), open: known})
+        state = follow(%__MODULE__{capped: nil, capped_at: Clock.now(), open: known})
         Enum.each(Map.values(state.ended) ++ Map.values(state.open), &hand_over/1)
     end
   end
@@ -149,7 +150,7 @@ defmodule NativeGossip.Repair.Sockets do
   end
 
   defp look_within(state, ms) do
-    now = now()
+    now = Clock.now()
     due = min(state.due || now + ms, now + ms)
     {:noreply, %{state | due: due}, max(due - now, 0)}
   end
@@ -210,8 +211,8 @@ defmodule NativeGossip.Repair.Sockets do
   end
 
   defp adjust_caps(state) do
-    if state.capped != nil and now() - state.capped_at >= @slow_tick do
-      %{state | open: Map.new(state.open, &adjust_cap(&1, state.capped)), capped_at: now()}
+    if state.capped != nil and Clock.now() - state.capped_at >= @slow_tick do
+      %{state | open: Map.new(state.open, &adjust_cap(&1, state.capped)), capped_at: Clock.now()}
     else
       state
     end
@@ -222,6 +223,4 @@ defmodule NativeGossip.Repair.Sockets do
   defp adjust_cap({sender, %{cap: cap, socket: socket} = connection}, capped) do
     {sender, %{connection | cap: RetryCap.adjust(cap, sender, socket, capped)}}
   end
-
-  defp now, do: System.monotonic_time(:millisecond)
 end

@@ -13,6 +13,7 @@ defmodule NativeGossip.Repair.Watchdog do
   alias NativeGossip.{Native, Otp}
   alias NativeGossip.Repair.{Cut, Liveness}
   alias NativeGossip.Topology.{Distribution, Entry, Loop}
+  alias NativeGossip.Util.Clock
 
   @tick_ms 250
 
@@ -29,7 +30,7 @@ defmodule NativeGossip.Repair.Watchdog do
     Process.flag(:priority, :high)
     Entry.put_process(entry, :watchdog, self())
     if entry.options.down_after, do: send(self(), :tick)
-    {:ok, %__MODULE__{entry: entry, ticked_at: now()}}
+    {:ok, %__MODULE__{entry: entry, ticked_at: Clock.now()}}
   end
 
   @impl true
@@ -46,8 +47,8 @@ defmodule NativeGossip.Repair.Watchdog do
   @impl true
   def handle_info(:tick, state) do
     # If this node was frozen, it has missed signs of life itself. That time doesn't count.
-    elapsed = min(now() - state.ticked_at, 2 * @tick_ms)
-    state = %{state | ticked_at: now()}
+    elapsed = min(Clock.now() - state.ticked_at, 2 * @tick_ms)
+    state = %{state | ticked_at: Clock.now()}
 
     watched =
       Map.new(samples(state.entry), fn {node, sample} ->
@@ -157,6 +158,4 @@ defmodule NativeGossip.Repair.Watchdog do
       _closed -> nil
     end
   end
-
-  defp now, do: System.monotonic_time(:millisecond)
 end

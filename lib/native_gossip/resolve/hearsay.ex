@@ -5,7 +5,7 @@ defmodule NativeGossip.Resolve.Hearsay do
 
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Deadline, Directory, Distribution}
-  alias NativeGossip.Util.Address
+  alias NativeGossip.Util.{Address, NodeName}
 
   # In ms. Peers are asked in turn, since asking all at once would take N³ messages when N nodes start.
   @peer_head_start 100
@@ -69,7 +69,7 @@ defmodule NativeGossip.Resolve.Hearsay do
   # If the node has dialled us, our connection doesn't show its port. So the node asks its own epmd, over its
   # loopback, which works whatever the firewalls between the hosts allow.
   defp listening_port(node) do
-    [name, _host] = node |> Atom.to_string() |> String.split("@")
+    {name, _host} = NodeName.split(node)
 
     ask = fn ->
       :erpc.call(node, :erl_epmd, :port_please, [String.to_charlist(name), {127, 0, 0, 1}])

@@ -9,6 +9,7 @@ defmodule NativeGossip.Topology.SchedulerSharing do
 
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Directory, Entry, Event}
+  alias NativeGossip.Util.Clock
 
   @shift_ms 50
   @poll_ms 25
@@ -27,7 +28,7 @@ defmodule NativeGossip.Topology.SchedulerSharing do
       loops > at_once() ->
         # A topology isn't listed for a moment while it starts or stops. Any turn will do then.
         position = Enum.find_index(Directory.all(), &(&1.table == entry.table)) || 0
-        shift(position, loops, at_once(), System.monotonic_time(:millisecond))
+        shift(position, loops, at_once(), Clock.now())
 
       true ->
         :unlimited

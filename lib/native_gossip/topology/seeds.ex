@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.Seeds do
 
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Dns, Entry, Loop, Reporter, SeedList, Throttle}
-  alias NativeGossip.Util.Address
+  alias NativeGossip.Util.{Address, Clock}
 
   # A resolver only asks its second name server after 5 s, so this leaves time for that one to answer.
   @timeout_ms 10_000
@@ -37,7 +37,7 @@ defmodule NativeGossip.Topology.Seeds do
   def handle_info(_stray, state), do: {:noreply, state}
 
   defp learn(state, {name, answer}, peers) do
-    now = System.monotonic_time(:millisecond)
+    now = Clock.now()
     {event, list} = SeedList.learn(state.list, name, answer, peers, now)
     %{state | list: list} |> report(name, event) |> publish()
   end

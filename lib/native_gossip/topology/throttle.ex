@@ -3,6 +3,7 @@ defmodule NativeGossip.Topology.Throttle do
   # Decides whether to report a state: only if it changed, and less and less often if it keeps changing.
 
   alias NativeGossip.Native
+  alias NativeGossip.Util.Clock
 
   # After this long without a report, the pauses start over.
   @day_ms 86_400_000
@@ -11,7 +12,7 @@ defmodule NativeGossip.Topology.Throttle do
   @type t :: %{state: term, reports: pos_integer, at: integer} | nil
 
   @spec check(t, state :: term, now_ms :: integer) :: {report? :: boolean, t}
-  def check(history, state, now \\ System.monotonic_time(:millisecond))
+  def check(history, state, now \\ Clock.now())
   def check(nil, state, now), do: {true, %{state: state, reports: 1, at: now}}
 
   def check(history, state, now) do

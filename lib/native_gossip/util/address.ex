@@ -2,6 +2,8 @@ defmodule NativeGossip.Util.Address do
   @moduledoc false
   # IP addresses, and those that this host has.
 
+  alias NativeGossip.Util.NodeName
+
   @type family :: :inet | :inet6
 
   @doc """
@@ -77,7 +79,7 @@ defmodule NativeGossip.Util.Address do
   @doc "Whether a node name, such as `a@localhost`, leads to the host on which it is dialled."
   @spec loopback_name?(node | nil) :: boolean
   def loopback_name?(node) do
-    host = "#{node}" |> String.split("@") |> List.last()
+    host = NodeName.host(node)
 
     case parse(host, &:inet.parse_strict_address/1) do
       {:ok, address} -> loopback?(address)

@@ -2,6 +2,26 @@ defmodule NativeGossip.Util.NodeName do
   @moduledoc false
   # Node names, which are atoms in Erlang and strings in heartbeats.
 
+  @doc """
+  Splits a node's name at its `@`.
+
+      iex> Enum.map([:"app@10.0.0.5", "app@", "a@b@c"], &NativeGossip.Util.NodeName.split/1)
+      [{"app", "10.0.0.5"}, :error, :error]
+  """
+  @spec split(String.t() | node) :: {name :: String.t(), host :: String.t()} | :error
+  def split(node) do
+    case parts(node) do
+      [name, host] when name != "" and host != "" -> {name, host}
+      _invalid -> :error
+    end
+  end
+
+  @doc "The part after the last `@`, or the whole name if it has none."
+  @spec host(String.t() | node | nil) :: String.t()
+  def host(node), do: List.last(parts(node))
+
+  defp parts(node), do: String.split("#{node}", "@")
+
   @doc "The atom of a name if it exists already, or else nil. Names may be forged, so this makes none."
   @spec existing_atom(String.t() | node) :: node | nil
   def existing_atom(node) when is_atom(node), do: node
