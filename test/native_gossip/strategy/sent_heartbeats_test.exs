@@ -29,7 +29,7 @@ defmodule NativeGossip.Strategy.SentHeartbeatsTest do
       if unquote(signed?) do
         assert Enum.map(heartbeats, & &1.seq) == [1, 2, 3, 4, 5]
         assert [_] = heartbeats |> Enum.map(& &1.incarnation) |> Enum.uniq()
-        assert Enum.all?(heartbeats, &(&1.flags == 1 and &1.echoes == []))
+        assert Enum.all?(heartbeats, &(&1.flags == 1 and &1.mentions == []))
       else
         assert Enum.all?(heartbeats, &(&1.flags == 0))
       end
@@ -71,7 +71,7 @@ defmodule NativeGossip.Strategy.SentHeartbeatsTest do
     assert judged(context, strategy, [fresh, off]) == %{accepted: 1, stale: 1}
 
     Await.until(
-      "it echoes",
+      "it mentions",
       fn ->
         receive do
           {:packet, packet} -> SignedHeartbeat.read(packet, [secret()], nil)
@@ -79,7 +79,7 @@ defmodule NativeGossip.Strategy.SentHeartbeatsTest do
           1_000 -> nil
         end
       end,
-      &match?({:ok, %{echoes: [78], name: "ours@127.0.0.1"}, 0, :sealed}, &1)
+      &match?({:ok, %{mentions: [78], name: "ours@127.0.0.1"}, 0, :sealed}, &1)
     )
   end
 
