@@ -10,7 +10,8 @@ defmodule NativeGossip.MixProject do
     [
       app: :native_gossip,
       version: @version,
-      # 1.15.0 drops a project's own compiler from the code path: every `mix compile` after the first fails.
+      # 1.15.0 drops a project's own compiler from the code path: every `mix compile` after the
+      # first fails.
       elixir: "~> 1.14.0 or >= 1.15.1",
       description:
         "Replaces libcluster's gossip strategy: nodes on a LAN find each other and reconnect at once, " <>
@@ -66,14 +67,15 @@ defmodule NativeGossip.MixProject do
     end
   end
 
-  # Mix mixes up two telemetries in one folder: it deletes one's modules as leftovers of the other.
-  # A library with other features is another library, too.
+  # Mix mixes up two telemetries in one folder: it deletes one's modules as leftovers of the
+  # other. A library with other features is another library, too.
   defp build_path do
     features = if features() != "", do: "/#{features()}"
     "_build#{if libcluster_path(), do: "/libcluster_path"}#{features}"
   end
 
-  # Features of the Rust half, for its tests: `portable` has Linux use the socket code of other systems.
+  # Features of the Rust half, for its tests: `portable` has Linux use the socket code of other
+  # systems.
   defp features, do: System.get_env("NATIVE_GOSSIP_FEATURES", "")
 
   defp stand_in do
@@ -132,7 +134,8 @@ defmodule NativeGossip.MixProject do
     [
       licenses: ["MIT", "Apache-2.0"],
       links: for(url <- List.wrap(@source_url), into: %{}, do: {"Source", url}),
-      # bin/package adds the precompiled libraries. Cargo needs the benchmarks that core's Cargo.toml names.
+      # bin/package adds the precompiled libraries. Cargo needs the benchmarks that core's
+      # Cargo.toml names.
       files:
         ~w(precompiled .cargo/config.toml lib docs mix.exs Cargo.toml Cargo.lock README.md CHANGELOG.md SECURITY.md) ++
           ~w(ARCHITECTURE.md CONTRIBUTING.md LICENSE-MIT LICENSE-APACHE THIRD-PARTY.md) ++

@@ -1,8 +1,10 @@
-# Records what this version returns, for test/native_gossip/output/legacy_results_test.exs. In a checkout of any version, run:
+# Records what this version returns, for test/native_gossip/output/legacy_results_test.exs. In a
+# checkout of any version, run:
 #
 #     elixir --name a@127.0.0.1 --cookie ours -S mix run --no-start PATH/record_results.exs FILE
 #
-# The node has one peer that connects, and one with another cookie. All three stay on the loopback.
+# The node has one peer that connects, and one with another cookie. All three stay on the
+# loopback.
 
 [file] = System.argv()
 

@@ -1,6 +1,7 @@
 defmodule NativeGossip.SurfaceTest do
   @moduledoc """
-  What users build on is listed in `test/surface.txt`: a change may add lines there, and never loses one.
+  What users build on is listed in `test/surface.txt`: a change may add lines there, and never
+  loses one.
 
   | line | what it promises |
   |---|---|

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Bench.Connect do
   @moduledoc """
-  What `bin/bench connect` measures: `Node.connect/1` with the child and with plain Erlang, once all code is loaded, as in a
-  release. The two take turns.
+  What `bin/bench connect` measures: `Node.connect/1` with the child and with plain Erlang, once
+  all code is loaded, as in a release. The two take turns.
   """
   @behaviour NativeGossip.Bench.Benchmark
 

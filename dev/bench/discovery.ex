@@ -1,11 +1,12 @@
 defmodule NativeGossip.Bench.Discovery do
   @moduledoc """
-  What `bin/bench discovery` measures, in virtual time and so with the same figures on every machine: how many heartbeats
-  a settled cluster sends in a second, and how long one more node and the others take to hear each other.
+  What `bin/bench discovery` measures, in virtual time and so with the same figures on every
+  machine: how many heartbeats a settled cluster sends in a second, and how long one more node and
+  the others take to hear each other.
 
-  Two nodes that hear each other's first heartbeats connect at once: whichever of them hears the other. That the
-  newcomer hears the others counts where they do not hear it. `native/core/examples/storm.rs` has the nodes, of which
-  what paces them is real.
+  Two nodes that hear each other's first heartbeats connect at once: whichever of them hears the
+  other. That the newcomer hears the others counts where they do not hear it.
+  `native/core/examples/storm.rs` has the nodes, of which what paces them is real.
   """
   @behaviour NativeGossip.Bench.Benchmark
 

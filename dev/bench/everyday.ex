@@ -1,7 +1,7 @@
 defmodule NativeGossip.Bench.Everyday do
   @moduledoc """
-  What `bin/bench everyday` measures: how long the actions of `NativeGossip.Dev.Everyday` take with the child, and with plain
-  Erlang. The two take turns.
+  What `bin/bench everyday` measures: how long the actions of `NativeGossip.Dev.Everyday` take
+  with the child, and with plain Erlang. The two take turns.
   """
   @behaviour NativeGossip.Bench.Benchmark
 

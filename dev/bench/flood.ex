@@ -1,11 +1,11 @@
 defmodule NativeGossip.Bench.Flood do
   @moduledoc """
-  What `bin/bench flood` measures: a node under a flood on the loopback, and how long newcomers need to be connected
-  to it meanwhile.
+  What `bin/bench flood` measures: a node under a flood on the loopback, and how long newcomers
+  need to be connected to it meanwhile.
 
-  The flood goes to the multicast group, so that the newcomers are flooded as well: they come one after the other, each
-  under a name of its own and with the same options. What the node's loop takes of a core is measured over all of that
-  time.
+  The flood goes to the multicast group, so that the newcomers are flooded as well: they come one
+  after the other, each under a name of its own and with the same options. What the node's loop
+  takes of a core is measured over all of that time.
   """
   @behaviour NativeGossip.Bench.Benchmark
 
@@ -148,8 +148,9 @@ defmodule NativeGossip.Bench.Flood do
   end
 
   @doc """
-  Inside a VM without a name: what a newcomer of this number needs to be connected to the node, in ms, from the start
-  of its strategy; as long as it was given, where it was not. Afterwards the VM has no name again.
+  Inside a VM without a name: what a newcomer of this number needs to be connected to the node, in
+  ms, from the start of its strategy; as long as it was given, where it was not. Afterwards the VM
+  has no name again.
   """
   @spec meet(pos_integer, node, keyword) :: pos_integer
   def meet(number, node, topologies) do

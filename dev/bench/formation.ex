@@ -1,10 +1,12 @@
 defmodule NativeGossip.Bench.Formation do
   @moduledoc """
-  What `bin/bench formation` measures: how long nodes that start together take until all are connected, and `global` has
-  exchanged their names. It compares the README's child with the stock strategy.
+  What `bin/bench formation` measures: how long nodes that start together take until all are
+  connected, and `global` has exchanged their names. It compares the README's child with the stock
+  strategy.
 
-  Each node has a network namespace and an epmd of its own, all code loaded and one scheduler. They have Erlang's default
-  settings, and are started afresh for each run, because `global` remembers the last one. A CPU limit applies once they have booted.
+  Each node has a network namespace and an epmd of its own, all code loaded and one scheduler.
+  They have Erlang's default settings, and are started afresh for each run, because `global`
+  remembers the last one. A CPU limit applies once they have booted.
 
   The strategies take turns, so that what else the machine does falls on both.
   """

@@ -1,10 +1,11 @@
 defmodule NativeGossip.Bench.Heartbeats do
   @moduledoc """
-  What `bin/bench heartbeats` measures: the CPU time that a heartbeat of a connected peer costs the whole
-  VM that receives it, sealed, and sealed and signed.
+  What `bin/bench heartbeats` measures: the CPU time that a heartbeat of a connected peer costs
+  the whole VM that receives it, sealed, and sealed and signed.
 
-  Beside it stands a program that does nothing but receive, packet by packet. All of them take turns within a round, so
-  that what else the machine does falls on all. What a VM does without heartbeats is taken off.
+  Beside it stands a program that does nothing but receive, packet by packet. All of them take
+  turns within a round, so that what else the machine does falls on all. What a VM does without
+  heartbeats is taken off.
   """
   @behaviour NativeGossip.Bench.Benchmark
 

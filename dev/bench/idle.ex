@@ -1,11 +1,12 @@
 defmodule NativeGossip.Bench.Idle do
   @moduledoc """
-  What `bin/bench idle` measures: the CPU time and the context switches of a node that has found its peers, where
-  nothing happens.
+  What `bin/bench idle` measures: the CPU time and the context switches of a node that has found
+  its peers, where nothing happens.
 
-  The peers are BEAMs that every measured node is connected to; a program sends heartbeats in their names, as many as
-  that many nodes send. The measured nodes run side by side, each with its own heartbeats: with no strategy, with
-  this one, with the stock one. They have a secret. All other options are the defaults, but for ports and addresses.
+  The peers are BEAMs that every measured node is connected to; a program sends heartbeats in
+  their names, as many as that many nodes send. The measured nodes run side by side, each with its
+  own heartbeats: with no strategy, with this one, with the stock one. They have a secret. All
+  other options are the defaults, but for ports and addresses.
   """
   @behaviour NativeGossip.Bench.Benchmark
 

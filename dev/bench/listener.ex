@@ -1,7 +1,7 @@
 defmodule NativeGossip.Bench.Listener do
   @moduledoc """
-  Who is compared by what it costs to hear a heartbeat: an operating system process of its own that listens on a
-  port of the loopback.
+  Who is compared by what it costs to hear a heartbeat: an operating system process of its own
+  that listens on a port of the loopback.
 
     * `:recvfrom`: a program that only receives, packet by packet;
     * `:ours`: a BEAM with this strategy, which is connected to all peers;
@@ -25,7 +25,9 @@ defmodule NativeGossip.Bench.Listener do
   @rest_ms 50
   @rest_ns 1_000_000
 
-  @doc "Starts one that has heard all of its `peers`; `options` are further ones of this strategy."
+  @doc """
+  Starts one that has heard all of its `peers`; `options` are further ones of this strategy.
+  """
   @spec start(kind, peers :: pos_integer, keyword) :: t
   def start(kind, peers, options \\ [])
 
@@ -68,7 +70,10 @@ defmodule NativeGossip.Bench.Listener do
 
   def stop(%{beam: beam}), do: Beam.stop(beam)
 
-  @doc "Sends it heartbeats of its peers; `numbers` are those a second, how many of these at once, and the seconds."
+  @doc """
+  Sends it heartbeats of its peers; `numbers` are those a second, how many of these at once, and
+  the seconds.
+  """
   @spec send_heartbeats(t, Sender.form(), [pos_integer]) :: pos_integer
   def send_heartbeats(listener, form, [per_second, _at_once, seconds] = numbers) do
     turns = :counters.get(listener.turns, 1)
@@ -111,7 +116,8 @@ defmodule NativeGossip.Bench.Listener do
   end
 
   @doc """
-  Microseconds of CPU for each packet that reached it, without what it takes when nobody sends (`idle/2`).
+  Microseconds of CPU for each packet that reached it, without what it takes when nobody sends
+  (`idle/2`).
   """
   @spec cost(t, Sender.form(), [pos_integer], idle :: float) :: float
   def cost(listener, form, [_, _, seconds] = numbers, idle) do

@@ -17,8 +17,8 @@ defmodule NativeGossip.Bench.Member do
   end
 
   @doc """
-  Starts the children at a moment of the machine's time (`NativeGossip.Dev.Encounters.now/0`), and notes whom this node
-  finds and loses. The moment may not have passed.
+  Starts the children at a moment of the machine's time (`NativeGossip.Dev.Encounters.now/0`), and
+  notes whom this node finds and loses. The moment may not have passed.
   """
   @spec begin(children :: list, at_ms :: integer) :: :ok
   def begin(children, at_ms) do
@@ -34,8 +34,8 @@ defmodule NativeGossip.Bench.Member do
   end
 
   @doc """
-  Returns the time at which `global` has exchanged names with so many peers, or else the deadline. `global` sends no
-  message for that, so this polls, less often in a larger cluster.
+  Returns the time at which `global` has exchanged names with so many peers, or else the deadline.
+  `global` sends no message for that, so this polls, less often in a larger cluster.
   """
   @spec await_names(peers :: non_neg_integer, deadline_ms :: integer) :: integer
   def await_names(peers, deadline_ms) do

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Bench.Plots do
   @moduledoc """
-  Pictures of what `bin/bench --write` wrote: gnuplot draws each file of `dev/bench/plots`, and jq reads the JSON for it.
+  Pictures of what `bin/bench --write` wrote: gnuplot draws each file of `dev/bench/plots`, and jq
+  reads the JSON for it.
   """
 
   @doc "Draws all of them into docs/performance."

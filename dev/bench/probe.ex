@@ -3,8 +3,8 @@ defmodule NativeGossip.Bench.Probe do
   Measures, from inside a BEAM, what a strategy costs the rest of it.
 
   `start/1` begins, `stop/0` ends and returns what was seen in between: the latencies of a
-  `GenServer.call` to a process that has nothing to do with the strategy, and the highest values of
-  memory, atoms and the strategy's mailbox, each as growth since the start.
+  `GenServer.call` to a process that has nothing to do with the strategy, and the highest values
+  of memory, atoms and the strategy's mailbox, each as growth since the start.
   """
   use GenServer
 

@@ -1,10 +1,12 @@
 defmodule NativeGossip.Bench.Recovery do
   @moduledoc """
-  What `bin/bench recovery` measures: how long a cluster is split after the events of everyday operation.
+  What `bin/bench recovery` measures: how long a cluster is split after the events of everyday
+  operation.
 
-  Each node has a network namespace, a secret, and Erlang's default settings, so `global` makes and cuts connections as it
-  does in production. Only where an event has to outlast the ticks is `net_ticktime` shorter. A cluster is whole when all
-  its nodes answer each other, and list no other node. The clusters mostly wait, so all of them run side by side.
+  Each node has a network namespace, a secret, and Erlang's default settings, so `global` makes
+  and cuts connections as it does in production. Only where an event has to outlast the ticks is
+  `net_ticktime` shorter. A cluster is whole when all its nodes answer each other, and list no
+  other node. The clusters mostly wait, so all of them run side by side.
   """
   @behaviour NativeGossip.Bench.Benchmark
 
@@ -112,7 +114,8 @@ defmodule NativeGossip.Bench.Recovery do
     {took, elem(restart(cluster), 1)}
   end
 
-  # Usually no connection changes, so this times calls. If TCP pauses for too long, the ticks end a connection after all.
+  # Usually no connection changes, so this times calls. If TCP pauses for too long, the ticks end
+  # a connection after all.
   defp recover(%{event: :outage, beams: beams} = cluster, since) do
     _answers = Beam.call_all(beams, Inside, :answering, [@longest_ms], :infinity)
     answered_at = Encounters.now()
@@ -147,7 +150,8 @@ defmodule NativeGossip.Bench.Recovery do
     {Encounters.now(), cluster}
   end
 
-  # It is too short for the ticks. The calls leave data on each connection, which TCP then tries to send less and less often.
+  # It is too short for the ticks. The calls leave data on each connection, which TCP then tries
+  # to send less and less often.
   defp disturb(:outage, %{hosts: [host | _]} = cluster) do
     Network.split(cluster.network, [host])
     false = Mesh.answering?(cluster.beams)

@@ -2,7 +2,8 @@ defmodule NativeGossip.Bench.Sender do
   @moduledoc """
   The program that sends the heartbeats of many nodes (`native/net/examples/heartbeats.rs`).
 
-  Numbers are those of the program: nodes, heartbeats a second, how many of these at once, seconds.
+  Numbers are those of the program: nodes, heartbeats a second, how many of these at once,
+  seconds.
   """
   alias NativeGossip.Dev.OsProcess
 
@@ -28,9 +29,11 @@ defmodule NativeGossip.Bench.Sender do
   def names(count), do: for(number <- 1..count, do: :"known#{number}@#{@host}")
 
   @doc """
-  Starts it, and returns when it begins to send. Whoever calls this has to call `await/1` or `stop/1`.
+  Starts it, and returns when it begins to send. Whoever calls this has to call `await/1` or
+  `stop/1`.
 
-  `turns`: the heartbeats that each node has sent before, where it signs; without them each node is restarted.
+  `turns`: the heartbeats that each node has sent before, where it signs; without them each node
+  is restarted.
   """
   @spec start(form, :inet.port_number(), numbers, non_neg_integer | nil) :: port
   def start(form, port, [_nodes, _per_second, _at_once, _seconds] = numbers, turns \\ nil) do

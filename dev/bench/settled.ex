@@ -1,10 +1,11 @@
 defmodule NativeGossip.Bench.Settled do
   @moduledoc """
-  A BEAM in a cluster that has settled: it hears many peers and is connected to all of them, as far as its strategy
-  knows.
+  A BEAM in a cluster that has settled: it hears many peers and is connected to all of them, as
+  far as its strategy knows.
 
-  This strategy is told so by the messages that `:net_kernel` sends, so that `connect` and `list_nodes` are the
-  defaults. The stock strategy asks `list_nodes` at each heartbeat, and is answered with the names.
+  This strategy is told so by the messages that `:net_kernel` sends, so that `connect` and
+  `list_nodes` are the defaults. The stock strategy asks `list_nodes` at each heartbeat, and is
+  answered with the names.
   """
   alias NativeGossip.Bench.{Benchmark, Sender}
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
@@ -19,12 +20,16 @@ defmodule NativeGossip.Bench.Settled do
   # Room for as many names of one host as are ever heard here.
   @max_peers 100_000
 
-  # Messages that the strategy gets at once: the loop's queue has room for all that follow from them.
+  # Messages that the strategy gets at once: the loop's queue has room for all that follow from
+  # them.
   @at_once 200
 
   @type way :: :none | :ours | :stock
 
-  @doc "The ways to be in a cluster that can be measured here: by no strategy, by ours, by the stock one."
+  @doc """
+  The ways to be in a cluster that can be measured here: by no strategy, by ours, by the stock
+  one.
+  """
   @spec ways :: [way, ...]
   def ways, do: [:none, :ours] ++ if(Benchmark.stock?(), do: [:stock], else: [])
 
@@ -60,7 +65,8 @@ defmodule NativeGossip.Bench.Settled do
   defp strategy(:stock), do: Module.concat([Cluster, Strategy, Gossip])
 
   @doc """
-  Starts one, and returns the port where it will hear its `peers`. `config` has further options of this strategy.
+  Starts one, and returns the port where it will hear its `peers`. `config` has further options of
+  this strategy.
   """
   @spec boot(way, peers :: pos_integer, keyword) :: {Beam.t(), :inet.port_number()}
   def boot(way, peers, config \\ []) do
@@ -75,8 +81,8 @@ defmodule NativeGossip.Bench.Settled do
   @doc """
   Has it hear `peers`, and takes all of them for connected; only where it runs this strategy.
 
-  `speak` lets each of them speak once or more: it is given the heartbeats a second, how many of these at once, and
-  the seconds.
+  `speak` lets each of them speak once or more: it is given the heartbeats a second, how many of
+  these at once, and the seconds.
   """
   @spec introduce(Beam.t(), pos_integer, ([pos_integer] -> term)) :: :ok
   def introduce(beam, peers, speak) do
@@ -112,8 +118,8 @@ defmodule NativeGossip.Bench.Settled do
   @doc false
   def nodes, do: :persistent_term.get(__MODULE__)
 
-  # Takes some of those that are not connected for connected, as if they had dialled. Returns how many were connected
-  # before, and how many are heard.
+  # Takes some of those that are not connected for connected, as if they had dialled. Returns how
+  # many were connected before, and how many are heard.
   @doc false
   def connect_some do
     strategy = Inside.strategy(:lan)

@@ -2,8 +2,8 @@ defmodule NativeGossip.Bench.Table do
   @moduledoc """
   What a benchmark measured: printed as rows of Markdown, and written as JSON for the plots.
 
-  A cell is a text, a number, nil where there is nothing, or the runs of a measurement, which are shown as their
-  median and all of them.
+  A cell is a text, a number, nil where there is nothing, or the runs of a measurement, which are
+  shown as their median and all of them.
   """
   alias NativeGossip.Bench.Machine
   alias NativeGossip.Output.Json

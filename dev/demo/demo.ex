@@ -2,8 +2,9 @@ defmodule NativeGossip.Demo do
   @moduledoc """
   What `bin/demo` runs: nodes on this machine find each other, one goes and comes back.
 
-  The topologies are those of `config/config.exs`. The nodes are started with `-connect_all false`: a
-  node connects to whom its strategy tells it, and never because a third node knows both.
+  The topologies are those of `config/config.exs`. The nodes are started with
+  `-connect_all false`: a node connects to whom its strategy tells it, and never because a third
+  node knows both.
   """
   alias NativeGossip.Demo.Screen
   alias NativeGossip.Dev.{Beam, Encounters, Epmd, Inside, Mesh}

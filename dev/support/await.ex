@@ -2,8 +2,9 @@ defmodule NativeGossip.Dev.Await do
   @moduledoc """
   Waits for a condition that no message announces.
 
-  Such conditions are in other operating system processes (a node's `Node.list/0`, the descriptors in `/proc`), so they
-  are polled. If a condition doesn't come true, the exception has the last value seen.
+  Such conditions are in other operating system processes (a node's `Node.list/0`, the descriptors
+  in `/proc`), so they are polled. If a condition doesn't come true, the exception has the last
+  value seen.
   """
 
   alias NativeGossip.Dev.Patience
@@ -15,7 +16,8 @@ defmodule NativeGossip.Dev.Await do
   # Only a test that fails waits this long.
   @deadline_ms 60_000
 
-  # A poll costs the CPU time that others wait for, so a long wait has long pauses: a tenth of the time that has passed.
+  # A poll costs the CPU time that others wait for, so a long wait has long pauses: a tenth of the
+  # time that has passed.
   @pauses_ms 10..250
 
   @doc """

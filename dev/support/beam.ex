@@ -2,9 +2,9 @@ defmodule NativeGossip.Dev.Beam do
   @moduledoc """
   A real BEAM node as an operating system process of its own.
 
-  It is controlled over its standard input and output (OTP's `:peer`), so neither the controlling VM
-  nor the node has to be distributed: a node can be started without a name and named later. It ends
-  with the process that started it, and with the whole VM.
+  It is controlled over its standard input and output (OTP's `:peer`), so neither the controlling
+  VM nor the node has to be distributed: a node can be started without a name and named later. It
+  ends with the process that started it, and with the whole VM.
 
   What it logs is kept, not printed: `logs/1`.
   """
@@ -29,10 +29,10 @@ defmodule NativeGossip.Dev.Beam do
   @doc """
   Starts a node with the calling VM's code; it ends with the calling process.
 
-  Options: `:name` (`"n1@10.77.0.1"`, or a short one, `"n1@host"`; without it the node is not alive), `:cookie` (`"native_gossip"`),
-  `:enter`, a command line in front of it, as that of `nsenter`, `:epmd_port`,
-  `:args`, more arguments for `erl`, `:env`, more of its environment, `:applications` to start,
-  `:stderr`, a file for its standard error (ours).
+  Options: `:name` (`"n1@10.77.0.1"`, or a short one, `"n1@host"`; without it the node is not
+  alive), `:cookie` (`"native_gossip"`), `:enter`, a command line in front of it, as that of
+  `nsenter`, `:epmd_port`, `:args`, more arguments for `erl`, `:env`, more of its environment,
+  `:applications` to start, `:stderr`, a file for its standard error (ours).
   """
   @spec start_link(keyword) :: t
   def start_link(options \\ []) do
@@ -98,15 +98,16 @@ defmodule NativeGossip.Dev.Beam do
   defp start_elixir(beam) do
     :ok = call(beam, :code, :ensure_modules_loaded, [@for_topologies])
 
-    # Logger would bring this handler back when the node stops. A process of `:peer` may log its own end after the
-    # handler's, and the VM then complains on our terminal.
+    # Logger would bring this handler back when the node stops. A process of `:peer` may log its
+    # own end after the handler's, and the VM then complains on our terminal.
     :ok = call(beam, :logger, :remove_handler, [:default])
     {:ok, _} = call(beam, :application, :ensure_all_started, [:elixir])
     {:ok, _} = call(beam, Application, :ensure_all_started, [:logger])
     :ok = call(beam, LogKeeper, :start, [])
   end
 
-  # A release does this at boot. Otherwise the first dial has to, and on a busy machine that takes more than its 7 s.
+  # A release does this at boot. Otherwise the first dial has to, and on a busy machine that takes
+  # more than its 7 s.
   @spec load_tls(t) :: :ok
   defp load_tls(beam) do
     for application <- [:crypto, :public_key, :ssl] do
@@ -121,8 +122,9 @@ defmodule NativeGossip.Dev.Beam do
   end
 
   @doc """
-  Starts a node that nobody controls: its standard input and output are those of the port returned,
-  which tells its exit status as well. It runs `module.main/0`; options as in `start_link/1`.
+  Starts a node that nobody controls: its standard input and output are those of the port
+  returned, which tells its exit status as well. It runs `module.main/0`; options as in
+  `start_link/1`.
   """
   @spec open(module, keyword) :: port
   def open(module, options \\ []) do
@@ -137,8 +139,8 @@ defmodule NativeGossip.Dev.Beam do
   end
 
   @doc """
-  Calls a function in all of these nodes at the same moment, and returns the results in their order.
-  `arguments` are one list for all, or a function of the node.
+  Calls a function in all of these nodes at the same moment, and returns the results in their
+  order. `arguments` are one list for all, or a function of the node.
   """
   @spec call_all([t], module, atom, [term] | (t -> [term]), timeout) :: [term]
   def call_all(beams, module, function, arguments, timeout \\ Patience.ms(@call_ms)) do
@@ -170,8 +172,8 @@ defmodule NativeGossip.Dev.Beam do
   def kill(beam), do: OsProcess.kill(beam.os_pid)
 
   @doc """
-  Kills the node, and waits until it has ended. Unlike with `stop/1`, no heartbeat can follow the end of its connections: a VM
-  that halts closes them while its Rust loop still runs.
+  Kills the node, and waits until it has ended. Unlike with `stop/1`, no heartbeat can follow the
+  end of its connections: a VM that halts closes them while its Rust loop still runs.
   """
   @spec crash(t) :: :ok
   def crash(beam) do
@@ -208,8 +210,8 @@ defmodule NativeGossip.Dev.Beam do
     epmd ++ Keyword.get(options, :env, [])
   end
 
-  # OTP's own folders are there anyway. A node looks for each module in the folders in turn, so those that it rarely needs
-  # come last.
+  # OTP's own folders are there anyway. A node looks for each module in the folders in turn, so
+  # those that it rarely needs come last.
   defp code_paths do
     otp = to_string(:code.lib_dir())
     elixir = :elixir |> :code.lib_dir() |> to_string() |> Path.dirname() |> Path.expand()
@@ -222,11 +224,13 @@ defmodule NativeGossip.Dev.Beam do
           not String.starts_with?(path, [otp, elixir]),
           do: path
 
-    # `-pa` reverses its folders. Ours have the consolidated protocols, so they must come before Elixir's.
+    # `-pa` reverses its folders. Ours have the consolidated protocols, so they must come before
+    # Elixir's.
     ["-pa" | folders.(~w(logger elixir))] ++
       Enum.reverse(ours) ++ ["-pz" | folders.(~w(eex ex_unit iex mix))]
   end
 
-  # The script `erl` runs five more programs, only to set variables that a node inherits from this VM.
+  # The script `erl` runs five more programs, only to set variables that a node inherits from this
+  # VM.
   defp erl, do: Path.join(System.fetch_env!("BINDIR"), "erlexec")
 end

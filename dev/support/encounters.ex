@@ -2,8 +2,8 @@ defmodule NativeGossip.Dev.Encounters do
   @moduledoc """
   Notes inside a node whom it found and lost, and when.
 
-  The times are the machine's, in milliseconds, so that those of several nodes on one machine can be
-  compared.
+  The times are the machine's, in milliseconds, so that those of several nodes on one machine can
+  be compared.
   """
   use GenServer
 

@@ -1,9 +1,10 @@
 defmodule NativeGossip.Dev.Epmd do
   @moduledoc """
-  An epmd of our own, in the foreground, so that neither the machine's nor a left-over one is used.
+  An epmd of our own, in the foreground, so that neither the machine's nor a left-over one is
+  used.
 
-  A shell of ours waits beside it for the end of its standard input and then ends it by its id: so it
-  ends with the process that started it, also when the whole VM is killed.
+  A shell of ours waits beside it for the end of its standard input and then ends it by its id: so
+  it ends with the process that started it, also when the whole VM is killed.
   """
   alias NativeGossip.Dev.{Await, FreePort}
 

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Dev.Everyday do
   @moduledoc """
-  What applications do with another node every day, once with the child and once with plain Erlang.
+  What applications do with another node every day, once with the child and once with plain
+  Erlang.
 
   The tests compare the outcomes, and `bin/bench everyday` the times.
   """
@@ -50,8 +51,9 @@ defmodule NativeGossip.Dev.Everyday do
     results
   end
 
-  # How much of a last message Erlang itself delivers depends on how far it got into the socket. With one scheduler, and
-  # without TLS a socket that queues all of it, that is always the whole message.
+  # How much of a last message Erlang itself delivers depends on how far it got into the socket.
+  # With one scheduler, and without TLS a socket that queues all of it, that is always the whole
+  # message.
   defp arguments(:tls, folder), do: ~w(+S 1:1) ++ Tls.arguments(folder)
 
   defp arguments(:tcp, _folder) do
@@ -99,7 +101,8 @@ defmodule NativeGossip.Dev.Everyday do
     # The node still hears its peer, but a strategy would undo each disconnect.
     if scene.side == :child, do: Beam.call(scene.node, NativeGossip, :drain, [:lan])
 
-    # So would a `global` that is still at work. The peer would dial, and an accepted socket lacks the long queue.
+    # So would a `global` that is still at work. The peer would dial, and an accepted socket lacks
+    # the long queue.
     await_quiet(scene)
     true = Beam.call(scene.node, Node, :disconnect, [scene.target])
     _ = Mesh.await_none([scene.peer])

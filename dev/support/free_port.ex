@@ -1,9 +1,10 @@
 defmodule NativeGossip.Dev.FreePort do
   @moduledoc """
-  Free ports that no other caller gets, and that the system doesn't give to sockets without a port of their own.
+  Free ports that no other caller gets, and that the system doesn't give to sockets without a port
+  of their own.
 
-  A port isn't bound until its test needs it, and several VMs may run tests at once. So each VM reserves a block of ports, by
-  listening on the first one.
+  A port isn't bound until its test needs it, and several VMs may run tests at once. So each VM
+  reserves a block of ports, by listening on the first one.
   """
 
   @block_size 500

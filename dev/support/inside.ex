@@ -35,7 +35,9 @@ defmodule NativeGossip.Dev.Inside do
     :ok
   end
 
-  @doc "Starts children in their order, as the supervisor of an application does; they outlive the call."
+  @doc """
+  Starts children in their order, as the supervisor of an application does; they outlive the call.
+  """
   @spec start_application([Supervisor.child_spec() | {module, term}]) :: :ok
   def start_application(children) do
     {:ok, supervisor} = Supervisor.start_link(children, strategy: :one_for_one)
@@ -68,8 +70,8 @@ defmodule NativeGossip.Dev.Inside do
   end
 
   @doc """
-  Gives the node a name without a listener: heartbeats are sent, nobody can connect, and no epmd is
-  needed.
+  Gives the node a name without a listener: heartbeats are sent, nobody can connect, and no epmd
+  is needed.
   """
   @spec become(node) :: :ok
   def become(name) do

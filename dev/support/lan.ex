@@ -2,7 +2,8 @@ defmodule NativeGossip.Dev.Lan do
   @moduledoc """
   Hosts on one network, each with its address, its epmd and BEAM nodes of its own.
 
-  The nodes have Erlang's default settings. A test that has to prove who dialled passes `connect_all: false`.
+  The nodes have Erlang's default settings. A test that has to prove who dialled passes
+  `connect_all: false`.
   """
   alias NativeGossip.Dev.{Await, Beam, Encounters, Epmd, Inside, Network}
 
@@ -40,8 +41,8 @@ defmodule NativeGossip.Dev.Lan do
   end
 
   @doc """
-  A node with the default name of a release, `app@roomNUMBER`, which no DNS knows. It has the flag that `resolve` needs
-  before OTP 27.2. Options as in `beam/2`.
+  A node with the default name of a release, `app@roomNUMBER`, which no DNS knows. It has the flag
+  that `resolve` needs before OTP 27.2. Options as in `beam/2`.
   """
   @spec room(Network.Host.t(), keyword) :: Beam.t()
   def room(host, options \\ []) do
@@ -146,7 +147,10 @@ defmodule NativeGossip.Dev.Lan do
   @spec lines(Beam.t()) :: [String.t()]
   def lines(beam), do: for({_, "[libcluster:lan] " <> line} <- Beam.logs(beam), do: line)
 
-  @doc "Ends the connections among these nodes, from both sides. Nodes that hear each other are back at once."
+  @doc """
+  Ends the connections among these nodes, from both sides. Nodes that hear each other are back at
+  once.
+  """
   @spec disconnect([Beam.t()]) :: :ok
   def disconnect(beams) do
     for one <- beams, other <- beams, one != other do

@@ -6,8 +6,8 @@ defmodule NativeGossip.Dev.LogLines do
   @doc """
   Sends the lines to `receiver` from now on, until `detach/0`.
 
-  Options: `:prefix` (`""`): only lines that begin with it are sent, and without it. `:filters`, as
-  those of `:logger`.
+  Options: `:prefix` (`""`): only lines that begin with it are sent, and without it. `:filters`,
+  as those of `:logger`.
   """
   @spec attach(pid, keyword) :: :ok
   def attach(receiver, options \\ []) do

@@ -23,7 +23,10 @@ defmodule NativeGossip.Dev.Mesh do
     Await.until("the nodes are a full mesh", fn -> seen(beams) end, &full?/1, options)
   end
 
-  @doc "Whether every node gets an answer from every other one. A dead connection stays listed until its ticks time out."
+  @doc """
+  Whether every node gets an answer from every other one. A dead connection stays listed until its
+  ticks time out.
+  """
   @spec answering?([Beam.t()]) :: boolean
   def answering?(beams) do
     answers = Beam.call_all(beams, Inside, :answering, [])

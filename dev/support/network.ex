@@ -2,9 +2,9 @@ defmodule NativeGossip.Dev.Network do
   @moduledoc """
   A network of hosts on this machine: a namespace each, with interfaces on one or two LANs.
 
-  A LAN is a bridge, and the bridges have a namespace of their own, the switch: nothing is made in the
-  machine's, and nothing sent can leave through it. What becomes of a host's interfaces is done by
-  `NativeGossip.Dev.Network.Interface`, what is lost on the way by
+  A LAN is a bridge, and the bridges have a namespace of their own, the switch: nothing is made in
+  the machine's, and nothing sent can leave through it. What becomes of a host's interfaces is
+  done by `NativeGossip.Dev.Network.Interface`, what is lost on the way by
   `NativeGossip.Dev.Network.Filter`.
 
   `stop/1` says what was left running inside, which a test must assert to be nothing.

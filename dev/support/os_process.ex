@@ -15,8 +15,8 @@ defmodule NativeGossip.Dev.OsProcess do
         }
 
   @doc """
-  Starts a program; its standard input and output are those of the port returned, which tells its exit
-  status as well. `options` are further ones of `Port.open/2`.
+  Starts a program; its standard input and output are those of the port returned, which tells its
+  exit status as well. `options` are further ones of `Port.open/2`.
   """
   @spec open(Path.t(), [String.t()], [{String.t(), String.t()}], [atom]) :: port
   def open(program, arguments, environment, options \\ []) do
@@ -75,8 +75,8 @@ defmodule NativeGossip.Dev.OsProcess do
   end
 
   @doc """
-  How often threads of the process were switched to, of those that live and have a name that matches: each wake-up
-  is one.
+  How often threads of the process were switched to, of those that live and have a name that
+  matches: each wake-up is one.
   """
   @spec context_switches(id, Regex.t()) :: non_neg_integer
   def context_switches(id, name \\ ~r//) do
@@ -118,8 +118,8 @@ defmodule NativeGossip.Dev.OsProcess do
   end
 
   @doc """
-  What waits in UDP sockets that are bound to `port`, in bytes as the kernel counts them, and how many packets
-  found no room there, in the network namespace of this process.
+  What waits in UDP sockets that are bound to `port`, in bytes as the kernel counts them, and how
+  many packets found no room there, in the network namespace of this process.
   """
   @spec udp_queue(id, :inet.port_number()) :: %{bytes: non_neg_integer, drops: non_neg_integer}
   def udp_queue(id, port) do
@@ -178,7 +178,10 @@ defmodule NativeGossip.Dev.OsProcess do
     1024 * String.to_integer(kilobytes)
   end
 
-  @doc "True where a socket in the network namespace of this process has joined the IPv4 group on this interface."
+  @doc """
+  True where a socket in the network namespace of this process has joined the IPv4 group on this
+  interface.
+  """
   @spec joined?(id, :inet.ip4_address(), String.t()) :: boolean
   def joined?(id, group, interface), do: id |> groups("igmp") |> listed?(group, interface)
 
@@ -221,7 +224,10 @@ defmodule NativeGossip.Dev.OsProcess do
   @spec terminate(id) :: :ok
   def terminate(id), do: signal(id, "TERM")
 
-  @doc "SIGSTOP to this one process. Its other threads run on until one has taken the signal, so this waits for that."
+  @doc """
+  SIGSTOP to this one process. Its other threads run on until one has taken the signal, so this
+  waits for that.
+  """
   @spec freeze(id) :: :ok
   def freeze(id) do
     signal(id, "STOP")

@@ -2,7 +2,8 @@ defmodule NativeGossip.Dev.Patience do
   @moduledoc """
   How long to wait for what should come, on a machine that takes longer for everything.
 
-  `PATIENCE=10` makes each such wait ten times as long; `bin/test-on` sets it for an emulated processor.
+  `PATIENCE=10` makes each such wait ten times as long; `bin/test-on` sets it for an emulated
+  processor.
   """
 
   @doc "This time, multiplied by `PATIENCE` (1)."

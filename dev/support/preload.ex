@@ -1,15 +1,18 @@
 defmodule NativeGossip.Dev.Preload do
   @moduledoc """
-  Loading code is most of what a test's node costs, and is cheaper in batches than module by module.
+  Loading code is most of what a test's node costs, and is cheaper in batches than module by
+  module.
 
-  One node shows which modules a start needs, and which a topology adds. Those for connections are still loaded on demand,
-  as under `iex -S mix`.
+  One node shows which modules a start needs, and which a topology adds. Those for connections are
+  still loaded on demand, as under `iex -S mix`.
   """
 
   @typedoc "`boot_file` is for the flag `-boot`."
   @type t :: %{boot_file: Path.t(), for_topology: [module]}
 
-  @typedoc "Returns the modules that a node has loaded after its start, and after that of a topology."
+  @typedoc """
+  Returns the modules that a node has loaded after its start, and after that of a topology.
+  """
   @type scout :: (... -> {[module], [module]})
 
   @in_boot_path [:kernel, :stdlib, :elixir, :logger]

@@ -1,5 +1,7 @@
 defmodule NativeGossip.Dev.Tls do
-  @moduledoc "What a node is started with that speaks TLS to others, with certificates that nobody verifies."
+  @moduledoc """
+  What a node is started with that speaks TLS to others, with certificates that nobody verifies.
+  """
 
   @doc "The arguments of `erl`; its files are written into this folder."
   @spec arguments(Path.t()) :: [String.t()]
@@ -14,7 +16,8 @@ defmodule NativeGossip.Dev.Tls do
   # Making the keys takes longer than starting a node, so all nodes share them.
   defp server_config do
     with nil <- :persistent_term.get(__MODULE__, nil) do
-      # OTP 27 takes none that is signed with SHA-1, and OTP 29 no key of the curve that are the defaults of this.
+      # OTP 27 takes none that is signed with SHA-1, and OTP 29 no key of the curve that are the
+      # defaults of this.
       signed = [digest: :sha256, key: {:rsa, 2048, 65_537}]
       chain = %{root: signed, intermediates: [], peer: signed}
       chains = %{server_chain: chain, client_chain: chain}

@@ -27,7 +27,8 @@ defmodule NativeGossip.Application do
     state
   end
 
-  # After an upgrade, the new version may have other events. So it attaches a log handler of its own.
+  # After an upgrade, the new version may have other events. So it attaches a log handler of its
+  # own.
   @impl true
   def stop(_state) do
     _ = LogFilter.remove()

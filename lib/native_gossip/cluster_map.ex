@@ -1,7 +1,7 @@
 defmodule NativeGossip.ClusterMap do
   @moduledoc """
-  The cluster at a glance, as returned by `NativeGossip.map/2`. IEx and `IO.puts/1` print it as text,
-  [as in the manual](deploying.md#check).
+  The cluster at a glance, as returned by `NativeGossip.map/2`. IEx and `IO.puts/1` print it as
+  text, [as in the manual](deploying.md#check).
 
   Up to 512 nodes are asked. Text and HTML show up to 200, starting with those that have findings.
 
@@ -22,14 +22,17 @@ defmodule NativeGossip.ClusterMap do
 
   @type option :: {:timeout, milliseconds :: pos_integer}
 
-  @typedoc "`:answered`, or the code of the `NativeGossip.Finding` that says why the node's peers are unknown."
+  @typedoc """
+  `:answered`, or the code of the `NativeGossip.Finding` that says why the node's peers are
+  unknown.
+  """
   @type status ::
           :answered | :no_topology | :stock_or_none | :no_answer | :failed | :not_asked | :gone
 
   @typedoc """
-  `hears` maps names to fields of `NativeGossip.Peer`, as strings and numbers. It has up to 1,024 peers, and `omitted`
-  counts the rest. `hears` and `connected` are nil if they are unknown. `lost_ms` is the time since a node went away
-  without a goodbye, for ten minutes.
+  `hears` maps names to fields of `NativeGossip.Peer`, as strings and numbers. It has up to 1,024
+  peers, and `omitted` counts the rest. `hears` and `connected` are nil if they are unknown.
+  `lost_ms` is the time since a node went away without a goodbye, for ten minutes.
   """
   @type node_map :: %{
           name: String.t(),
@@ -47,8 +50,9 @@ defmodule NativeGossip.ClusterMap do
         }
 
   @typedoc """
-  The fields of `NativeGossip.Finding` except `facts`, plus `sentence`, `seen_by` (the nodes that report it), and
-  `faulty` (those that have the problem, if that is known). `kind` and `note` are deprecated in favour of `code` and `level`.
+  The fields of `NativeGossip.Finding` except `facts`, plus `sentence`, `seen_by` (the nodes that
+  report it), and `faulty` (those that have the problem, if that is known). `kind` and `note` are
+  deprecated in favour of `code` and `level`.
   """
   @type finding :: map
 
@@ -86,8 +90,9 @@ defmodule NativeGossip.ClusterMap do
     :unknown_option
   ]
 
-  # Leaves out advice with one of the `omitted` codes. By default that is advice about a node's options, which says nothing
-  # about the cluster. The map of a node that knows of no other keeps what may explain that.
+  # Leaves out advice with one of the `omitted` codes. By default that is advice about a node's
+  # options, which says nothing about the cluster. The map of a node that knows of no other keeps
+  # what may explain that.
   @doc false
   @spec assemble(Survey.t(), DateTime.t(), omitted :: [atom]) :: t
   def assemble(survey, at, omitted \\ Table.codes(:options)) do
@@ -106,7 +111,9 @@ defmodule NativeGossip.ClusterMap do
     %{map | findings: Enum.reject(findings, &(&1.code in omitted and StatusRules.advice?(&1)))}
   end
 
-  @doc "Returns whether all connected nodes answered. Nodes without native_gossip count as answering."
+  @doc """
+  Returns whether all connected nodes answered. Nodes without native_gossip count as answering.
+  """
   @spec complete?(t) :: boolean
   def complete?(map), do: not Enum.any?(map.nodes, &(&1.status in [:no_answer, :failed]))
 
@@ -118,7 +125,9 @@ defmodule NativeGossip.ClusterMap do
   @spec html(t) :: String.t()
   def html(map), do: Html.html(LegacyResults.cluster_map(map))
 
-  @doc "Returns a map that any JSON encoder accepts. `hears` is a list there, and `complete` is added."
+  @doc """
+  Returns a map that any JSON encoder accepts. `hears` is a list there, and `complete` is added.
+  """
   @spec to_map(t) :: map
   def to_map(%__MODULE__{} = map) do
     Map.merge(Map.from_struct(map), %{

@@ -1,7 +1,8 @@
 defmodule NativeGossip.DashboardPage do
   @moduledoc """
-  A page for Phoenix LiveDashboard with the open findings, a picture of the cluster, and the peers of the selected node.
-  Add it to your router's `live_dashboard`. A generated app only has one in development: see [Phoenix](phoenix.md#the-page).
+  A page for Phoenix LiveDashboard with the open findings, a picture of the cluster, and the peers
+  of the selected node. Add it to your router's `live_dashboard`. A generated app only has one in
+  development: see [Phoenix](phoenix.md#the-page).
 
       live_dashboard "/dashboard",
         metrics: MyAppWeb.Telemetry,
@@ -10,8 +11,8 @@ defmodule NativeGossip.DashboardPage do
   Each refresh asks all nodes, like `NativeGossip.map/2`, and waits up to a second for them.
   """
 
-  # These are the callbacks of Phoenix.LiveDashboard.PageBuilder. Without its macros, the page works in whichever order
-  # the dependencies were added or compiled.
+  # These are the callbacks of Phoenix.LiveDashboard.PageBuilder. Without its macros, the page
+  # works in whichever order the dependencies were added or compiled.
 
   import NativeGossip.Output.Html, only: [tag: 2, tag: 3]
 
@@ -34,7 +35,8 @@ defmodule NativeGossip.DashboardPage do
   @spec menu_link(map, map) :: {:ok, String.t()}
   def menu_link(_session, _capabilities), do: {:ok, "Cluster"}
 
-  # LiveView only renders again if an assign has changed. Each refresh changes `page`, so this can fetch the data itself.
+  # LiveView only renders again if an assign has changed. Each refresh changes `page`, so this can
+  # fetch the data itself.
   @doc false
   @spec render(%{:page => map, optional(atom) => term}) :: NativeGossip.Output.Html.t()
   def render(%{page: %{node: node}}) do

@@ -1,4 +1,5 @@
-# Names from before `NativeGossip.Finding`, which programs may still use. Today's modules only delegate to this file.
+# Names from before `NativeGossip.Finding`, which programs may still use. Today's modules only
+# delegate to this file.
 
 defmodule NativeGossip.Deprecated do
   @moduledoc false

@@ -1,12 +1,15 @@
 defmodule NativeGossip.Epmd do
   @moduledoc """
-  Lets Erlang dial peers without DNS and epmd, for the option `resolve` of `NativeGossip.Strategy`.
+  Lets Erlang dial peers without DNS and epmd, for the option `resolve` of
+  `NativeGossip.Strategy`.
 
-  A peer is dialled at the address of its name, or else at one that its signed heartbeats come from, on the port that they
-  name. If Erlang can't find a node that isn't heard, connected nodes are asked where it is. See
-  [names without DNS](configuration.md#names-without-dns). No other name lookup in the VM changes.
+  A peer is dialled at the address of its name, or else at one that its signed heartbeats come
+  from, on the port that they name. If Erlang can't find a node that isn't heard, connected nodes
+  are asked where it is. See [names without DNS](configuration.md#names-without-dns). No other
+  name lookup in the VM changes.
 
-  Since OTP 27.2, the option is enough. Earlier releases need this VM flag, for example in `rel/vm.args.eex`:
+  Since OTP 27.2, the option is enough. Earlier releases need this VM flag, for example in
+  `rel/vm.args.eex`:
 
       -epmd_module Elixir.NativeGossip.Epmd
 
@@ -21,8 +24,9 @@ defmodule NativeGossip.Epmd do
   # The version of the distribution protocol, since OTP 23.
   @version 6
 
-  # In ms. The application controller doesn't answer while it stops an application. It still changes the setting
-  # afterwards, so there is no need to wait for it. While the whole VM stops, the setting can't be changed at all.
+  # In ms. The application controller doesn't answer while it stops an application. It still
+  # changes the setting afterwards, so there is no need to wait for it. While the whole VM stops,
+  # the setting can't be changed at all.
   @controller_timeout 10
 
   @left_to_epmd ~w(start_link register_node listen_port_please port_please names)a
@@ -33,7 +37,10 @@ defmodule NativeGossip.Epmd do
       to: :erl_epmd
   end
 
-  @doc "Returns the address at which to dial the node `name@host`, and its port if epmd needn't be asked."
+  @doc """
+  Returns the address at which to dial the node `name@host`, and its port if epmd needn't be
+  asked.
+  """
   @spec address_please(charlist, charlist | :inet.ip_address(), :inet | :inet6) ::
           {:ok, :inet.ip_address()}
           | {:ok, :inet.ip_address(), :inet.port_number(), 6}
@@ -49,9 +56,10 @@ defmodule NativeGossip.Epmd do
     UndefinedFunctionError -> :inet.getaddr(host, family)
   end
 
-  # Erlang only wants to know whether this protocol fits the node. It discards the address, and the process that sets up
-  # the connection asks again. This may run inside net_kernel, which must not wait, so it returns a placeholder. Only a VM
-  # with several protocols needs a lookup, to choose the one of the host's family.
+  # Erlang only wants to know whether this protocol fits the node. It discards the address, and
+  # the process that sets up the connection asks again. This may run inside net_kernel, which must
+  # not wait, so it returns a placeholder. Only a VM with several protocols needs a lookup, to
+  # choose the one of the host's family.
   defp select(host, family) do
     if several_protocols?() and other_family_only?(host, family) do
       {:error, :nxdomain}
@@ -77,8 +85,8 @@ defmodule NativeGossip.Epmd do
     end
   end
 
-  # Sets kernel's parameter `epmd_module`, unless the user has chosen a module. Erlang refuses to have both that parameter
-  # and the flag -epmd_module. Before OTP 27.2, it ignores the parameter.
+  # Sets kernel's parameter `epmd_module`, unless the user has chosen a module. Erlang refuses to
+  # have both that parameter and the flag -epmd_module. Before OTP 27.2, it ignores the parameter.
   @doc false
   @spec install() :: :ok
   def install do

@@ -6,8 +6,8 @@ defmodule NativeGossip.Finding do
   @moduledoc """
   A problem that was observed, and what to do about it.
 
-  The log, `NativeGossip.status/1`, `NativeGossip.Doctor` and `NativeGossip.map/2` report a problem with the same code
-  and the same sentence:
+  The log, `NativeGossip.status/1`, `NativeGossip.Doctor` and `NativeGossip.map/2` report a
+  problem with the same code and the same sentence:
 
       for finding <- NativeGossip.status(:lan).findings, do: IO.puts(finding)
       # [cookie] no connection to :"b@10.0.0.6": the nodes have different cookies. Give both nodes the same cookie only if …
@@ -21,8 +21,8 @@ defmodule NativeGossip.Finding do
   | `fix` | what most likely cures it on this node |
   | `facts` | the values behind `seen`, for debugging |
 
-  The tables show the advice for a node without options. A real node leaves out what its setup rules out, and
-  [Troubleshooting](troubleshooting.md#findings) has the rarer causes.
+  The tables show the advice for a node without options. A real node leaves out what its setup
+  rules out, and [Troubleshooting](troubleshooting.md#findings) has the rarer causes.
 
   ## This host
 
@@ -73,7 +73,10 @@ defmodule NativeGossip.Finding do
     }
   end
 
-  @doc "Returns a finding of a status, a doctor's report or a `NativeGossip.ClusterMap` as the log prints it."
+  @doc """
+  Returns a finding of a status, a doctor's report or a `NativeGossip.ClusterMap` as the log
+  prints it.
+  """
   @spec sentence(map) :: String.t()
   def sentence(finding) do
     %{code: code, seen: seen, fix: fix} = LegacyResults.finding(finding)

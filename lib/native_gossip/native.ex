@@ -1,9 +1,11 @@
 defmodule NativeGossip.Native do
   @moduledoc false
-  # The NIFs. One process, `NativeGossip.Topology.Loop`, serves a loop. Only that process may call `status/1`, `peers/1`
-  # and `roll_call/1`, because any other would have to wait for the loop. Others go through `Loop.ask/3`.
+  # The NIFs. One process, `NativeGossip.Topology.Loop`, serves a loop. Only that process may call
+  # `status/1`, `peers/1` and `roll_call/1`, because any other would have to wait for the loop.
+  # Others go through `Loop.ask/3`.
   #
-  # A module with NIFs can't be reloaded while it is loaded, so this one contains little but stubs.
+  # A module with NIFs can't be reloaded while it is loaded, so this one contains little but
+  # stubs.
 
   # Otherwise the compiler would load this module before cargo has built the library.
   @compile {:autoload, false}
@@ -40,28 +42,31 @@ defmodule NativeGossip.Native do
         }
 
   @doc """
-  Opens a loop with options from `NativeGossip.Options.validate!/2`. The first call of `serve/4` opens its socket.
+  Opens a loop with options from `NativeGossip.Options.validate!/2`. The first call of `serve/4`
+  opens its socket.
 
-  The caller is its owner: it gets `{:gossip_peer, node}` for each node that it should connect to, and the loop closes when
-  it ends.
+  The caller is its owner: it gets `{:gossip_peer, node}` for each node that it should connect to,
+  and the loop closes when it ends.
 
-  That message is an *announcement*. A connected node is announced again after `refresh_interval` milliseconds, when its
-  next heartbeat arrives. With nil it isn't: the owner must then report each `:nodeup`, and the loop gives other nodes time
-  to connect first.
+  That message is an *announcement*. A connected node is announced again after `refresh_interval`
+  milliseconds, when its next heartbeat arrives. With nil it isn't: the owner must then report
+  each `:nodeup`, and the loop gives other nodes time to connect first.
 
-  Raises `ErlangError` with `{code, text}`, the error of the system, if there are no file descriptors left. Its stack trace
-  contains the options. `NativeGossip.Topology.Loop.open/3` handles both.
+  Raises `ErlangError` with `{code, text}`, the error of the system, if there are no file
+  descriptors left. Its stack trace contains the options. `NativeGossip.Topology.Loop.open/3`
+  handles both.
   """
   @spec open(NativeGossip.Options.t(), refresh_interval :: pos_integer | nil) :: t
   def open(_options, _refresh_interval), do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  Serves the loop on a dirty IO scheduler for `slice` milliseconds. It returns sooner if there are events, or after
-  `interrupt/1`. Call it again at once, from the same process, as long as it returns `:serving`. If that process isn't the
-  owner, it must be linked to it.
+  Serves the loop on a dirty IO scheduler for `slice` milliseconds. It returns sooner if there are
+  events, or after `interrupt/1`. Call it again at once, from the same process, as long as it
+  returns `:serving`. If that process isn't the owner, it must be linked to it.
 
-  `node` is the present name of this node. With `:nonode@nohost` or `:dynamic`, no heartbeats are sent. With `:dynamic`, the
-  loop still announces every node that it hears, since this node gets its name from the first one it connects to.
+  `node` is the present name of this node. With `:nonode@nohost` or `:dynamic`, no heartbeats are
+  sent. With `:dynamic`, the loop still announces every node that it hears, since this node gets
+  its name from the first one it connects to.
 
   With `debug`, each heartbeat is an event. `NativeGossip.Topology.Event` lists the events.
 
@@ -72,8 +77,8 @@ defmodule NativeGossip.Native do
   def serve(_loop, _node, _debug, _slice), do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  Makes the present call of `serve/4` return, so that the process that serves the loop can read its messages. If no call is
-  running, the next one returns at once.
+  Makes the present call of `serve/4` return, so that the process that serves the loop can read
+  its messages. If no call is running, the next one returns at once.
   """
   @spec interrupt(t) :: :ok
   def interrupt(_loop), do: :erlang.nif_error(:not_loaded)
@@ -84,11 +89,17 @@ defmodule NativeGossip.Native do
   @spec peers(t) :: [map]
   def peers(_loop), do: :erlang.nif_error(:not_loaded)
 
-  @doc "The connected peers with the time since each was heard. With `down_after`, late ones are asked for a heartbeat."
+  @doc """
+  The connected peers with the time since each was heard. With `down_after`, late ones are asked
+  for a heartbeat.
+  """
   @spec roll_call(t) :: [{node, ms :: non_neg_integer}]
   def roll_call(_loop), do: :erlang.nif_error(:not_loaded)
 
-  @doc "Where a peer can be dialled. Returns nil unless it is heard, which means that its heartbeats have arrived lately."
+  @doc """
+  Where a peer can be dialled. Returns nil unless it is heard, which means that its heartbeats
+  have arrived lately.
+  """
   @spec place(t, name :: String.t()) :: place | nil
   def place(_loop, _name), do: :erlang.nif_error(:not_loaded)
 
@@ -96,17 +107,24 @@ defmodule NativeGossip.Native do
   @spec forget_if_gone(t, name :: String.t()) :: :ok
   def forget_if_gone(_loop, _name), do: :erlang.nif_error(:not_loaded)
 
-  @doc "Whether this node dials no peer, because it waits for an older node with the same name to go away."
+  @doc """
+  Whether this node dials no peer, because it waits for an older node with the same name to go
+  away.
+  """
   @spec waiting?(t) :: boolean
   def waiting?(_loop), do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  Reports the outcome of an announcement, once for each, or a connection that began or ended without one.
+  Reports the outcome of an announcement, once for each, or a connection that began or ended
+  without one.
   """
   @spec report(t, node, outcome) :: :ok
   def report(_loop, _node, _outcome), do: :erlang.nif_error(:not_loaded)
 
-  @doc "Sets the seeds. Each entry has the addresses of one seed, which only counts as failing if none of them answers."
+  @doc """
+  Sets the seeds. Each entry has the addresses of one seed, which only counts as failing if none
+  of them answers.
+  """
   @spec set_seeds(t, [[{:inet.ip_address(), :inet.port_number()}]]) :: :ok
   def set_seeds(_loop, _entries), do: :erlang.nif_error(:not_loaded)
 
@@ -114,7 +132,10 @@ defmodule NativeGossip.Native do
   @spec set_port(t, :inet.port_number()) :: :ok
   def set_port(_loop, _port), do: :erlang.nif_error(:not_loaded)
 
-  @doc "Sets whether the socket takes packets that are sent to this host, and not to a group or a subnet. At first it does."
+  @doc """
+  Sets whether the socket takes packets that are sent to this host, and not to a group or a
+  subnet. At first it does.
+  """
   @spec set_unicast(t, boolean) :: :ok
   def set_unicast(_loop, _takes_unicast?), do: :erlang.nif_error(:not_loaded)
 
@@ -134,7 +155,8 @@ defmodule NativeGossip.Native do
   def loops, do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  The pause in ms after this number of log lines about the same thing: none at first, then doubling to four hours.
+  The pause in ms after this number of log lines about the same thing: none at first, then
+  doubling to four hours.
   """
   @spec log_pause(lines :: non_neg_integer) :: non_neg_integer
   def log_pause(_lines), do: :erlang.nif_error(:not_loaded)
@@ -178,8 +200,8 @@ defmodule NativeGossip.Native do
     end
   end
 
-  # If `@on_load` failed, all that a user would see is an undefined function, or a release that doesn't boot. So this
-  # succeeds without the library, and keeps the error for `load_error/0`.
+  # If `@on_load` failed, all that a user would see is an undefined function, or a release that
+  # doesn't boot. So this succeeds without the library, and keeps the error for `load_error/0`.
   @doc false
   def load do
     result = with {:ok, path} <- path(~c"native_gossip_nif"), do: :erlang.load_nif(path, 0)

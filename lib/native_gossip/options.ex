@@ -2,7 +2,8 @@ defmodule NativeGossip.Options do
   @moduledoc """
   Validates the options of `NativeGossip.Strategy`, which lists them.
 
-  The strategy does this when it starts. You can call it yourself to check a config before you deploy it:
+  The strategy does this when it starts. You can call it yourself to check a config before you
+  deploy it:
 
       NativeGossip.Options.validate!([port: 0], :lan)
       ** (ArgumentError) topology :lan, option :port of NativeGossip.Strategy: expected an integer from 1 to 65535, got: 0
@@ -16,7 +17,8 @@ defmodule NativeGossip.Options do
   defstruct for {name, spec} <- Schema.all(), do: {name, spec[:default]}
 
   @typedoc """
-  Valid options with all defaults. All addresses are of the same family. `allow` is empty if all names are accepted.
+  Valid options with all defaults. All addresses are of the same family. `allow` is empty if all
+  names are accepted.
   """
   @type t :: %__MODULE__{
           port: :inet.port_number(),
@@ -62,8 +64,9 @@ defmodule NativeGossip.Options do
   @doc """
   Validates the `config` of a topology and fills in the defaults.
 
-  Raises `ArgumentError` if a value is wrong, or if a key is a near miss of an option that protects the cluster. The
-  message says what was given and what was expected, and never shows a secret.
+  Raises `ArgumentError` if a value is wrong, or if a key is a near miss of an option that
+  protects the cluster. The message says what was given and what was expected, and never shows a
+  secret.
   """
   @spec validate!(keyword, topology :: atom) :: t
   def validate!(config, topology) do
@@ -157,8 +160,8 @@ defmodule NativeGossip.Options do
     if :all in interfaces, do: :all, else: interfaces
   end
 
-  # Up to 0.3.1, a quoted address of the wrong family didn't stop the start. So treat it as an interface's name, which is
-  # reported as missing.
+  # Up to 0.3.1, a quoted address of the wrong family didn't stop the start. So treat it as an
+  # interface's name, which is reported as missing.
   defp keep_quotes(interfaces, options, config) do
     wrong? = &(is_tuple(&1) and Address.family(&1) != Address.family(options.multicast_addr))
 
@@ -175,14 +178,16 @@ defmodule NativeGossip.Options do
   defp warn_interfaces?(options) do
     cond do
       is_list(multicast_if(options)) -> true
-      # Many interfaces have an IPv6 address without carrying multicast, so one that fails is normal.
+      # Many interfaces have an IPv6 address without carrying multicast, so one that fails is
+      # normal.
       Address.family(options.multicast_addr) == :inet6 -> false
       options.broadcast_fallback -> false
       true -> options.warn_interfaces
     end
   end
 
-  # A string is only refused as a secret if it is blank, so it is safe to show. Most other terms may contain a secret.
+  # A string is only refused as a secret if it is blank, so it is safe to show. Most other terms
+  # may contain a secret.
   defp shown(:secret, wrong) when not is_binary(wrong) and wrong not in [nil, []], do: @hidden
   defp shown(_name, wrong), do: Redacted.show(wrong)
 

@@ -1,14 +1,18 @@
 defmodule NativeGossip.Otp do
   @moduledoc false
-  # Everything that relies on undocumented parts of Erlang/OTP. It was checked against OTP 25, 27 and 29, and
-  # `test/native_gossip/otp_test.exs` fails if a release changes one of them. At run time, a function then returns its fallback, which
-  # turns off the feature that needs it. `Otp.Global` has the part about `global`.
+  # Everything that relies on undocumented parts of Erlang/OTP. It was checked against OTP 25, 27
+  # and 29, and `test/native_gossip/otp_test.exs` fails if a release changes one of them. At run
+  # time, a function then returns its fallback, which turns off the feature that needs it.
+  # `Otp.Global` has the part about `global`.
 
   alias NativeGossip.Util.Address
 
   @type endpoint :: {:inet.ip_address(), :inet.port_number()}
 
-  @typedoc "`owner` is the process that runs it, and `received` counts its packets. Some carriers have no `peer`."
+  @typedoc """
+  `owner` is the process that runs it, and `received` counts its packets. Some carriers have no
+  `peer`.
+  """
   @type connection :: %{owner: pid, received: non_neg_integer, peer: endpoint | nil}
 
   @typedoc "A connection's TCP port, its file descriptor, and its local and remote endpoint."
@@ -35,7 +39,10 @@ defmodule NativeGossip.Otp do
     or_else(Application.get_env(:kernel, :epmd_module, :erl_epmd), &:net_kernel.epmd_module/0)
   end
 
-  @doc "The connection to a node, also while a new one waits to replace it. This asks its owner, and not net_kernel."
+  @doc """
+  The connection to a node, also while a new one waits to replace it. This asks its owner, and not
+  net_kernel.
+  """
   @spec connection(node) :: connection | nil
   def connection(node), do: or_else(nil, fn -> read_connection(node, @settle_tries) end)
 
@@ -47,7 +54,8 @@ defmodule NativeGossip.Otp do
       state in [:up, :up_pending] ->
         %{owner: owner, received: received, peer: peer(address)}
 
-      # `Node.list/1` has a node a moment before net_kernel marks its connection as up, so wait for that.
+      # `Node.list/1` has a node a moment before net_kernel marks its connection as up, so wait
+      # for that.
       tries > 0 and node in Node.list(:connected) ->
         Process.sleep(@settle_pause)
         read_connection(node, tries - 1)
@@ -73,7 +81,9 @@ defmodule NativeGossip.Otp do
     end)
   end
 
-  @doc "The nodes that `:net_kernel.allow/1` has let in. An empty list allows all. Documented since OTP 28."
+  @doc """
+  The nodes that `:net_kernel.allow/1` has let in. An empty list allows all. Documented since OTP 28.
+  """
   @spec allowed() :: [node]
   def allowed do
     or_else([], fn ->
@@ -82,14 +92,17 @@ defmodule NativeGossip.Otp do
     end)
   end
 
-  @doc "The ports that net_kernel is linked to. The socket on which this node listens is among them."
+  @doc """
+  The ports that net_kernel is linked to. The socket on which this node listens is among them.
+  """
   @spec net_kernel_ports() :: [port]
   def net_kernel_ports do
     or_else([], fn -> Enum.filter(links(Process.whereis(:net_kernel)), &is_port/1) end)
   end
 
   @doc """
-  Whether the caller only wants to know which protocol fits a node. Before OTP 28, that happens inside net_kernel.
+  Whether the caller only wants to know which protocol fits a node. Before OTP 28, that happens
+  inside net_kernel.
   """
   @spec selecting_protocol?() :: boolean
   def selecting_protocol? do
@@ -100,8 +113,8 @@ defmodule NativeGossip.Otp do
   @doc """
   Whether the process that sends to a node was asked to exit, and hasn't read that yet.
 
-  Erlang ends a TLS connection with an exit signal, which its sender traps. While that is stuck in a send, the signal stays
-  in its mailbox, and net_kernel or the peer's new connection waits.
+  Erlang ends a TLS connection with an exit signal, which its sender traps. While that is stuck in
+  a send, the signal stays in its mailbox, and net_kernel or the peer's new connection waits.
   """
   @spec ignores_exit?(sender :: pid) :: boolean
   def ignores_exit?(sender) do
@@ -129,9 +142,13 @@ defmodule NativeGossip.Otp do
     end)
   end
 
-  @doc "Reads the exit reason of a process that failed to set up a connection. They come from dist_util and inet_tls_dist."
+  @doc """
+  Reads the exit reason of a process that failed to set up a connection. They come from dist_util
+  and inet_tls_dist.
+  """
   @spec setup_failure(reason :: term) :: setup_failure
-  # The digest of the cookie is what this node sends last. If the other side then closes, it rejects the digest.
+  # The digest of the cookie is what this node sends last. If the other side then closes, it
+  # rejects the digest.
   def setup_failure({:recv_challenge_ack_failed, {:error, :closed}}), do: :cookie
   def setup_failure({:recv_challenge_ack_failed, :bad_cookie}), do: :cookie
   def setup_failure({:recv_challenge_reply_failed, :bad_cookie}), do: :cookie
@@ -174,8 +191,8 @@ defmodule NativeGossip.Otp do
   ## Sockets and names
 
   @doc """
-  Makes a host name resolve to this address, in this VM only. This also replaces the VM's lookup order: its own table of
-  hosts comes first, then the resolver of the OS.
+  Makes a host name resolve to this address, in this VM only. This also replaces the VM's lookup
+  order: its own table of hosts comes first, then the resolver of the OS.
   """
   @spec add_host(host :: charlist, :inet.ip_address()) :: :ok
   def add_host(host, address) do
@@ -189,7 +206,8 @@ defmodule NativeGossip.Otp do
   @spec port(sender :: port | pid) :: port | nil
   def port(sender) when is_port(sender), do: if(tcp?(sender), do: sender)
 
-  # With TLS, a supervisor has two children for the connection: the sender, and the process that owns the port.
+  # With TLS, a supervisor has two children for the connection: the sender, and the process that
+  # owns the port.
   def port(sender) do
     or_else(nil, fn ->
       {:parent, supervisor} = Process.info(sender, :parent)
@@ -211,7 +229,10 @@ defmodule NativeGossip.Otp do
     links
   end
 
-  @doc "The socket of a connection, given its sender. Call it early: a closing port may no longer answer."
+  @doc """
+  The socket of a connection, given its sender. Call it early: a closing port may no longer
+  answer.
+  """
   @spec socket(sender :: port | pid) :: socket | nil
   def socket(sender) do
     or_else(nil, fn ->
@@ -223,7 +244,10 @@ defmodule NativeGossip.Otp do
     end)
   end
 
-  @doc "Whether the VM still has a socket. A closing port stays in `Port.list/0` until it has sent its data."
+  @doc """
+  Whether the VM still has a socket. A closing port stays in `Port.list/0` until it has sent its
+  data.
+  """
   @spec open?(socket | nil) :: boolean
   def open?(nil), do: false
   def open?(socket), do: socket.port in Port.list()
@@ -256,10 +280,11 @@ defmodule NativeGossip.Otp do
   end
 
   @doc """
-  A second descriptor for a socket, which belongs to the calling process. The socket stays open until that process ends.
+  A second descriptor for a socket, which belongs to the calling process. The socket stays open
+  until that process ends.
 
-  Never close it: `:socket.close/1` would make the socket blocking, for the original too, and its next write could freeze
-  the VM.
+  Never close it: `:socket.close/1` would make the socket blocking, for the original too, and its
+  next write could freeze the VM.
   """
   @spec duplicate(socket | nil) :: {:ok, :socket.socket()} | {:error, :closed}
   def duplicate(socket) do
@@ -271,8 +296,9 @@ defmodule NativeGossip.Otp do
       kind = %{domain: Address.family(address), type: :stream, protocol: :tcp}
       {:ok, duplicate} = :socket.open(socket.descriptor, Map.put(kind, :dup, true))
 
-      # The VM may close the descriptor at any moment, even while its port is still listed, and give its number to another
-      # socket. A duplicate can't change, so its ends show whether it is ours.
+      # The VM may close the descriptor at any moment, even while its port is still listed, and
+      # give its number to another socket. A duplicate can't change, so its ends show whether it
+      # is ours.
       true = ends(duplicate) == socket.ends
       {:ok, duplicate}
     end)
@@ -295,7 +321,10 @@ defmodule NativeGossip.Otp do
     {{local.addr, local.port}, {remote.addr, remote.port}}
   end
 
-  @doc "The domains in which the resolver searches for a name. `:inet.get_rc/0` lacks them until the first query."
+  @doc """
+  The domains in which the resolver searches for a name. `:inet.get_rc/0` lacks them until the
+  first query.
+  """
   @spec search_domains() :: [charlist]
   def search_domains do
     or_else([], fn ->

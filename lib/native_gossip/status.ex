@@ -1,6 +1,7 @@
 defmodule NativeGossip.Status do
   @moduledoc """
-  The state of a topology, as returned by `NativeGossip.status/1`. IEx and `IO.puts/1` print it as text.
+  The state of a topology, as returned by `NativeGossip.status/1`. IEx and `IO.puts/1` print it as
+  text.
 
   | field | meaning |
   |---|---|
@@ -66,12 +67,15 @@ defmodule NativeGossip.Status do
   @typedoc "An address with its port."
   @type socket_address :: {:inet.ip_address(), :inet.port_number()}
 
-  @typedoc "The fields of the event `[:native_gossip, :fault, :raised]`. `since_ms` says how long it has lasted."
+  @typedoc """
+  The fields of the event `[:native_gossip, :fault, :raised]`. `since_ms` says how long it has
+  lasted.
+  """
   @type fault :: %{:fault => atom, optional(atom) => term}
 
   @typedoc """
-  Where the socket is bound and where it sends. `hears_groups` says whether it can receive multicast. Except on Windows,
-  it can't if `if_addr` binds it to an address of the host.
+  Where the socket is bound and where it sends. `hears_groups` says whether it can receive
+  multicast. Except on Windows, it can't if `if_addr` binds it to an address of the host.
   """
   @type socket :: %{
           address: socket_address,
@@ -83,8 +87,9 @@ defmodule NativeGossip.Status do
         }
 
   @typedoc """
-  An interface, with the time since the multicast of this node (`echo_ms`) and of another host (`heard_ms`) was heard on
-  it. `broadcast` is where heartbeats also go while `broadcast_fallback` is in use there.
+  An interface, with the time since the multicast of this node (`echo_ms`) and of another host
+  (`heard_ms`) was heard on it. `broadcast` is where heartbeats also go while `broadcast_fallback`
+  is in use there.
   """
   @type membership :: %{
           name: String.t() | nil,
@@ -98,8 +103,8 @@ defmodule NativeGossip.Status do
         }
 
   @typedoc """
-  An entry of the option `seeds`, with the `addresses` that it stands for. `heard` has those at which a peer is heard, and
-  `own` those of this host.
+  An entry of the option `seeds`, with the `addresses` that it stands for. `heard` has those at
+  which a peer is heard, and `own` those of this host.
   """
   @type seed :: %{
           host: String.t() | :inet.ip_address(),
@@ -140,7 +145,8 @@ defmodule NativeGossip.Status do
   @doc """
   Returns a map that any JSON encoder accepts.
 
-  Addresses become strings like `"10.0.0.5:45892"`, the incarnation becomes hexadecimal, and findings lose their `facts`.
+  Addresses become strings like `"10.0.0.5:45892"`, the incarnation becomes hexadecimal, and
+  findings lose their `facts`.
   """
   @spec to_map(t) :: map
   def to_map(%__MODULE__{} = status) do

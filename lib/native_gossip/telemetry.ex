@@ -18,8 +18,8 @@ defmodule NativeGossip.Telemetry do
   Handlers never delay heartbeats, dials or repairs, because each topology has a process that only
   emits events. While a handler blocks it, up to 10,000 events wait, and further ones are dropped.
   Events reach it in batches, up to a second after they happened. Those that still wait when the
-  topology stops are lost. Only a topology that starts with a warning waits for its handlers, for a
-  second at most.
+  topology stops are lost. Only a topology that starts with a warning waits for its handlers, for
+  a second at most.
 
   Three events are emitted by the process that causes them instead: the one that calls
   `NativeGossip.drain/1` or `poll/0`, and the supervisor that starts `NativeGossip.Await`.
@@ -30,9 +30,9 @@ defmodule NativeGossip.Telemetry do
   *exact* event is emitted each time, so you can count it. One that is *thinned out* tells you
   about a problem, but not how often it occurred.
 
-  To match the events of one incident, use `node_atom`. The field `node` is a string in some events
-  and an atom in others. libcluster also emits `[:libcluster, :connect_node, :ok | :error]` for
-  each attempt to connect.
+  To match the events of one incident, use `node_atom`. The field `node` is a string in some
+  events and an atom in others. libcluster also emits `[:libcluster, :connect_node, :ok | :error]`
+  for each attempt to connect.
 
   #{EventDocs.markdown()}
   """
@@ -56,8 +56,8 @@ defmodule NativeGossip.Telemetry do
       {:telemetry_poller, measurements: [{NativeGossip.Telemetry, :poll, []}], period: 10_000}
 
     * `connected_nodes`: the length of `Node.list/0`. Compare this with the size of your cluster
-    * `connected_peers`: peers that are connected. With one common seed, most nodes never hear each
-      other, and so aren't peers
+    * `connected_peers`: peers that are connected. With one common seed, most nodes never hear
+      each other, and so aren't peers
     * `unconnected_peers`: peers that are heard, but neither connected nor shutting down
     * `findings`: the warnings among the findings of `NativeGossip.status/1`
 
@@ -92,9 +92,10 @@ defmodule NativeGossip.Telemetry do
   Returns `Telemetry.Metrics` definitions for all events. For a dashboard, take
   [the six recommended ones](monitoring.md#metrics) instead.
 
-  Each event except heartbeats has a counter, such as `native_gossip.peer.connected.count`. Refused packets are summed,
-  and other measurements report their last value. The tags are `topology`, `cause`, `fault`, `warning` and `outcome`,
-  plus `reason` for lost connections and `node` for clocks.
+  Each event except heartbeats has a counter, such as `native_gossip.peer.connected.count`.
+  Refused packets are summed, and other measurements report their last value. The tags are
+  `topology`, `cause`, `fault`, `warning` and `outcome`, plus `reason` for lost connections and
+  `node` for clocks.
 
   Raises if your application doesn't depend on `:telemetry_metrics`.
   """
@@ -144,8 +145,9 @@ defmodule NativeGossip.Telemetry do
   @doc """
   Attaches the handler that logs events. The application does this when it starts.
 
-  Lines carry the Logger metadata `topology`, `finding` (the code), `node` (the node that the line is about, as a string) and
-  `peer` (the same, unless that is this node). If your application sets one of these keys itself, its value stays.
+  Lines carry the Logger metadata `topology`, `finding` (the code), `node` (the node that the line
+  is about, as a string) and `peer` (the same, unless that is this node). If your application sets
+  one of these keys itself, its value stays.
   """
   @spec attach_log() :: :ok
   def attach_log do
@@ -157,8 +159,8 @@ defmodule NativeGossip.Telemetry do
   end
 
   @doc """
-  Stops logging events, for example to log them with your own handler and `NativeGossip.Events`. `NativeGossip.Await` still
-  logs why it holds up or fails a start.
+  Stops logging events, for example to log them with your own handler and `NativeGossip.Events`.
+  `NativeGossip.Await` still logs why it holds up or fails a start.
   """
   @spec detach_log() :: :ok
   def detach_log do

@@ -1,23 +1,27 @@
 defmodule NativeGossip.Upgrade do
   @moduledoc false
-  # The steps of a hot upgrade. A NIF library only loads once the old one is gone, so each strategy is stopped in its
-  # supervisor and started again. Connections between nodes belong to Erlang and stay open.
+  # The steps of a hot upgrade. A NIF library only loads once the old one is gone, so each
+  # strategy is stopped in its supervisor and started again. Connections between nodes belong to
+  # Erlang and stay open.
   #
-  # net_kernel, Logger and telemetry_poller call our modules at any moment, so those are all replaced at once. OTP's
-  # `restart_application` would remove them first, and then load them one by one.
+  # net_kernel, Logger and telemetry_poller call our modules at any moment, so those are all
+  # replaced at once. OTP's `restart_application` would remove them first, and then load them one
+  # by one.
 
   alias NativeGossip.{Epmd, Native}
   alias NativeGossip.Options.Redacted
   alias NativeGossip.Topology.Directory
 
-  # The key of a persistent term that lists the stopped strategies as `{supervisor, child_id}`. Another version of this
-  # module reads it, so keep the format.
+  # The key of a persistent term that lists the stopped strategies as `{supervisor, child_id}`.
+  # Another version of this module reads it, so keep the format.
   @stopped __MODULE__
 
   # In ms. Only a safeguard: a loop ends within milliseconds of its strategy.
   @loops_timeout 5_000
 
-  @doc "The contents of `native_gossip.appup`, which upgrades from any version to this one, and back."
+  @doc """
+  The contents of `native_gossip.appup`, which upgrades from any version to this one, and back.
+  """
   @spec appup(version :: String.t()) :: binary
   def appup(version) do
     # An error before the point of no return cancels the upgrade. One after it restarts the node.
@@ -45,15 +49,20 @@ defmodule NativeGossip.Upgrade do
     :persistent_term.put(@stopped, Enum.uniq(:persistent_term.get(@stopped, []) ++ children))
     for {supervisor, id} <- children, do: :ok = Supervisor.terminate_child(supervisor, id)
 
-    # The version that comes next may not have `NativeGossip.Epmd`, so Erlang must stop calling it.
+    # The version that comes next may not have `NativeGossip.Epmd`, so Erlang must stop calling
+    # it.
     :ok = Epmd.uninstall()
     await_closed(System.monotonic_time(:millisecond) + @loops_timeout)
   end
 
-  @doc "Restarts the application with the modules that are now in the code path. The appup loads this one."
+  @doc """
+  Restarts the application with the modules that are now in the code path. The appup loads this
+  one.
+  """
   @spec replace_code() :: :ok
   def replace_code do
-    # The result of `info/0` isn't documented. `Otp` can't wrap it: that module is still the old version's.
+    # The result of `info/0` isn't documented. `Otp` can't wrap it: that module is still the old
+    # version's.
     restart_type = :application.info()[:started][:native_gossip]
     if restart_type, do: :ok = Application.stop(:native_gossip)
 
@@ -64,12 +73,14 @@ defmodule NativeGossip.Upgrade do
     # Child specs name `Redacted`, so it stays even if the other version doesn't have it.
     dropped = loaded_beside(Epmd) -- [Native, Redacted, __MODULE__ | modules]
 
-    # A module with NIFs can only be loaded once the old one is gone. Without a topology, nothing calls it.
+    # A module with NIFs can only be loaded once the old one is gone. Without a topology, nothing
+    # calls it.
     _loaded? = :code.delete(Native)
     _killed? = :code.purge(Native)
     {:module, Native} = :code.load_file(Native)
 
-    # This only purges what an earlier upgrade has left, so it kills no process that is just calling us.
+    # This only purges what an earlier upgrade has left, so it kills no process that is just
+    # calling us.
     Enum.each(modules ++ dropped, &:code.purge/1)
     :ok = :code.atomic_load(modules)
     Enum.each(dropped, &:code.delete/1)
@@ -91,7 +102,8 @@ defmodule NativeGossip.Upgrade do
     if failed == [], do: :ok, else: raise(restart_failure(failed))
   end
 
-  # A supervisor keeps the options that it was started with, so a corrected option only takes effect after a restart.
+  # A supervisor keeps the options that it was started with, so a corrected option only takes
+  # effect after a restart.
   defp restart_failure(failed) do
     reasons = for {id, reason} <- failed, do: "#{inspect(id)}: #{format_reason(reason)}\n"
 
@@ -142,7 +154,8 @@ defmodule NativeGossip.Upgrade do
       "Run it under Cluster.Supervisor, or stop it first"
   end
 
-  # A loop's process can exit before its NIF call returns, so this counts the open loops instead of monitoring processes.
+  # A loop's process can exit before its NIF call returns, so this counts the open loops instead
+  # of monitoring processes.
   defp await_closed(deadline) do
     if Native.loops() > 0 and System.monotonic_time(:millisecond) < deadline do
       Process.sleep(1)

@@ -128,7 +128,8 @@ defmodule NativeGossip.AwaitTest do
   test "a node that leaves before its names have come doesn't count" do
     epmd = Epmd.start_link(address: "127.0.0.1")
 
-    # `global` asks for the lock five times a second, and would dial again if that met the disconnect.
+    # `global` asks for the lock five times a second, and would dial again if that met the
+    # disconnect.
     no_dials = ~w(-kernel dist_auto_connect never)
     [old, new] = for name <- ~w(old new), do: Global.start(epmd, name, no_dials)
     Global.lock(old)

@@ -1,5 +1,7 @@
 defmodule NativeGossip.DeprecatedTest do
-  @moduledoc "Programs written for earlier commits. They call through apply/3 here, because direct calls warn."
+  @moduledoc """
+  Programs written for earlier commits. They call through apply/3 here, because direct calls warn.
+  """
   use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.{ClusterMap, Doctor, Events, Peer, Probe}

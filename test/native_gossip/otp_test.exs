@@ -1,8 +1,9 @@
 defmodule NativeGossip.OtpTest do
   @moduledoc """
-  Each function of `NativeGossip.Otp` falls back silently if a release of Erlang/OTP changes what it relies on. These tests
-  fail instead. `ignores_exit?/1` needs a dead TLS connection, so `test/cluster/repair/dead_sockets_test.exs` covers it.
-  The reasons of failed attempts are in `test/native_gossip/diagnosis/witness_test.exs`.
+  Each function of `NativeGossip.Otp` falls back silently if a release of Erlang/OTP changes what
+  it relies on. These tests fail instead. `ignores_exit?/1` needs a dead TLS connection, so
+  `test/cluster/repair/dead_sockets_test.exs` covers it. The reasons of failed attempts are in
+  `test/native_gossip/diagnosis/witness_test.exs`.
   """
   use ExUnit.Case, async: true
 
@@ -247,7 +248,8 @@ defmodule NativeGossip.OtpTest do
     assert Beam.connected(a) == []
   end
 
-  # If this fails on all releases that we support, OTP has fixed the bug, and `GlobalGuard` can go.
+  # If this fails on all releases that we support, OTP has fixed the bug, and `GlobalGuard` can
+  # go.
   test "global still loses track of a node if their dials cross", context do
     [a, b, c] = Enum.map(~w(a b c), &start(context, &1, args: CrossedDials.flags()))
     CrossedDials.introduce(a, b, c)

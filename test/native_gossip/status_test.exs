@@ -1,7 +1,7 @@
 defmodule NativeGossip.StatusTest do
   @moduledoc """
-  What a topology says of itself and of its peers: one strategy in this BEAM on the loopback, and each field
-  provoked by packets that are made here.
+  What a topology says of itself and of its peers: one strategy in this BEAM on the loopback, and
+  each field provoked by packets that are made here.
   """
   use NativeGossip.Test.StrategyCase
 

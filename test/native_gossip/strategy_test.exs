@@ -118,8 +118,9 @@ defmodule NativeGossip.StrategyTest do
     nodes = for n <- 1..40, do: :"n#{n}@10.0.0.7"
     Enum.each(nodes, &ReferencePeer.heartbeat(peer, &1))
 
-    # All of them came from one address, spoke once, and none is answered. The wait is long because a loop that wakes
-    # late holds back its next dials for up to 28 s. If hanging attempts did delay the others, they would take six minutes.
+    # All of them came from one address, spoke once, and none is answered. The wait is long
+    # because a loop that wakes late holds back its next dials for up to 28 s. If hanging attempts
+    # did delay the others, they would take six minutes.
     for node <- nodes, do: assert_receive({:connect, ^node, _task}, 300_000)
     assert %{over_limit: 0} = NativeGossip.counters(strategy)
   end
@@ -138,7 +139,8 @@ defmodule NativeGossip.StrategyTest do
     send(strategy, {:nodeup, :"friend@10.0.0.7", []})
     assert_receive {:line, :info, "connected to :\"friend@10.0.0.7\""}
 
-    # The third attempt at a node that fails comes after two pauses, of which the friend's was one.
+    # The third attempt at a node that fails comes after two pauses, of which the friend's was
+    # one.
     heard = fn ->
       ReferencePeer.heartbeat(peer, :"friend@10.0.0.7")
       ReferencePeer.heartbeat(peer, :"stranger@10.0.0.8")

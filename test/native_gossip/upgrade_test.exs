@@ -1,7 +1,7 @@
 defmodule NativeGossip.UpgradeTest do
   @moduledoc """
-  A node goes to another version of this application while it runs: by `native_gossip.appup`, as Erlang's
-  `release_handler` reads it.
+  A node goes to another version of this application while it runs: by `native_gossip.appup`, as
+  Erlang's `release_handler` reads it.
   """
   use ExUnit.Case, async: true
 

@@ -1,7 +1,8 @@
 defmodule NativeGossip.Test.AuthenticatedGossip do
   @moduledoc """
-  Takes the place of libcluster's `AuthenticatedGossip` in versions that lack it. Its nodes find each other, on the default
-  group and port, with packets that begin like the real ones. The rest of a packet is just the name.
+  Takes the place of libcluster's `AuthenticatedGossip` in versions that lack it. Its nodes find
+  each other, on the default group and port, with packets that begin like the real ones. The rest
+  of a packet is just the name.
   """
   use GenServer
   use Cluster.Strategy

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Test.Build do
   @moduledoc """
-  For tests that run `mix` in this project. Mix may write to the build folder, which the other tests load code from, and
-  its lock doesn't reach into another network namespace.
+  For tests that run `mix` in this project. Mix may write to the build folder, which the other
+  tests load code from, and its lock doesn't reach into another network namespace.
   """
 
   @doc "Copies the build into this folder. Returns the environment in which Mix uses the copy."
@@ -13,8 +13,8 @@ defmodule NativeGossip.Test.Build do
     [{"MIX_ENV", "test"}, {"MIX_BUILD_PATH", build}]
   end
 
-  # They list the modules of an Erlang dependency, such as telemetry, by their paths in the original build. Mix would
-  # delete those files as leftovers.
+  # They list the modules of an Erlang dependency, such as telemetry, by their paths in the
+  # original build. Mix would delete those files as leftovers.
   defp remove_erlang_manifests(build) do
     libraries = Path.join(build, "lib")
 

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Test.Clock do
   @moduledoc """
-  The wall clock of a BEAM of its own, set by Debian's faketime, also while it runs. Monotonic clocks, and so all
-  timeouts, are left alone.
+  The wall clock of a BEAM of its own, set by Debian's faketime, also while it runs. Monotonic
+  clocks, and so all timeouts, are left alone.
   """
 
   @opaque t :: Path.t()

@@ -29,7 +29,10 @@ defmodule NativeGossip.Test.Connecting do
   def await_cause(beam, other, cause),
     do: Await.until("the cause is #{cause}", fn -> probe(beam, other) end, &(&1 == cause))
 
-  @doc "Dials in vain until a probe names this cause, three times at most. On a busy machine, a dial's observer may come too late."
+  @doc """
+  Dials in vain until a probe names this cause, three times at most. On a busy machine, a dial's
+  observer may come too late.
+  """
   @spec fail_until(Beam.t(), Beam.t(), atom) :: atom
   def fail_until(beam, other, cause) do
     known? = fn _attempt ->

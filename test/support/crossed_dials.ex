@@ -1,7 +1,7 @@
 defmodule NativeGossip.Test.CrossedDials do
   @moduledoc """
-  Makes `global` lose track of a node, with plain Erlang. When a third node introduces two to each other, the dial of one
-  fails, and that of the other succeeds afterwards.
+  Makes `global` lose track of a node, with plain Erlang. When a third node introduces two to each
+  other, the dial of one fails, and that of the other succeeds afterwards.
 
   This is the nodes' epmd module, but only to stand in for such a network.
   """
@@ -23,7 +23,8 @@ defmodule NativeGossip.Test.CrossedDials do
     set_fate(refused, slow, :held)
     Global.connect(refused, third)
 
-    # The failure cuts connections. An exchange that is still under way would lose its introduction, or dial again.
+    # The failure cuts connections. An exchange that is still under way would lose its
+    # introduction, or dial again.
     expects? = fn -> Beam.call(slow, NativeGossip.Otp.Global, :expects?, [refused.name]) end
     _ = Await.until("they are introduced", expects?, & &1)
     locks = fn -> Beam.call_all([slow, refused, third], :ets, :tab2list, [:global_locks]) end

@@ -7,10 +7,16 @@ defmodule NativeGossip.Test.Deployment do
   @readme "README.md"
   @deploying "docs/deploying.md"
 
-  @typedoc "A host's folder in place of /opt/my_app, its copy of the archive, and the command line that runs a shell script on that host."
+  @typedoc """
+  A host's folder in place of /opt/my_app, its copy of the archive, and the command line that runs
+  a shell script on that host.
+  """
   @type server :: %{root: Path.t(), archive: Path.t(), shell: [String.t()]}
 
-  @doc "Makes a new project in the folder, with these options beside the secret, and further children. Returns the folder with its archive and its env file."
+  @doc """
+  Makes a new project in the folder, with these options beside the secret, and further children.
+  Returns the folder with its archive and its env file.
+  """
   @spec build(Path.t(), :topology | :child, options :: [String.t()], children :: String.t()) ::
           Path.t()
   def build(folder, way, options, children \\ "") do
@@ -76,7 +82,10 @@ defmodule NativeGossip.Test.Deployment do
     option |> String.replace(~s(, "10.0.0.7"), "") |> String.replace("10.0.0.", "10.77.0.")
   end
 
-  @doc "Deploys the project for the first time, to a host that only knows its own name, `roomNUMBER`. Its files go into `folder`."
+  @doc """
+  Deploys the project for the first time, to a host that only knows its own name, `roomNUMBER`.
+  Its files go into `folder`.
+  """
   @spec install(Path.t(), Host.t(), folder :: Path.t()) :: server
   def install(project, host, folder) do
     name = "room#{host.number}"
@@ -98,7 +107,10 @@ defmodule NativeGossip.Test.Deployment do
     server
   end
 
-  @doc "Runs the commands of a deploy at this time. The caller stands in for systemd, so the result says whether they ask for a restart."
+  @doc """
+  Runs the commands of a deploy at this time. The caller stands in for systemd, so the result says
+  whether they ask for a restart.
+  """
   @spec deploy(server, time :: String.t()) :: :restart | :failed
   def deploy(server, time) do
     switch(
@@ -116,7 +128,10 @@ defmodule NativeGossip.Test.Deployment do
     if printed =~ "systemctl restart my_app", do: :restart, else: :failed
   end
 
-  @doc "Starts the node with the paths of the manual's unit. With `exec`, the port's process is the node itself."
+  @doc """
+  Starts the node with the paths of the manual's unit. With `exec`, the port's process is the node
+  itself.
+  """
   @spec start(server, Release.environment()) :: port
   def start(server, environment \\ []) do
     unit = Manual.block(@deploying, "/etc/systemd/system/my_app.service")

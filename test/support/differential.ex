@@ -1,8 +1,10 @@
 defmodule NativeGossip.Test.Differential do
   @moduledoc """
-  Heartbeats from a random generator: right ones, ones that are wrong in one respect, and damaged ones.
+  Heartbeats from a random generator: right ones, ones that are wrong in one respect, and damaged
+  ones.
 
-  They are put together byte by byte: made from terms, every name in them would cost this VM an atom.
+  They are put together byte by byte: made from terms, every name in them would cost this VM an
+  atom.
   """
   alias NativeGossip.Test.{ReferencePeer, SignedHeartbeat}
 
@@ -48,7 +50,10 @@ defmodule NativeGossip.Test.Differential do
       ]
   end
 
-  @doc "The packet of a plaintext and a trailer. Without a secret it is signed by somebody whom nobody knows."
+  @doc """
+  The packet of a plaintext and a trailer. Without a secret it is signed by somebody whom nobody
+  knows.
+  """
   def packet(plaintext, trailer, secret) do
     iv = if secret, do: :rand.bytes(16)
 
@@ -69,7 +74,10 @@ defmodule NativeGossip.Test.Differential do
     end
   end
 
-  @doc "A packet of which nobody knows what it is worth: damaged before it is signed, after that, or not."
+  @doc """
+  A packet of which nobody knows what it is worth: damaged before it is signed, after that, or
+  not.
+  """
   def any_packet(secret) do
     plaintext = damaged(any_map(), any_places())
     damaged(packet(plaintext, any_trailer(), secret), Enum.random([0, 0, 0, any_places()]))

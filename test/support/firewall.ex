@@ -7,7 +7,10 @@ defmodule NativeGossip.Test.Firewall do
   @deploying "docs/deploying.md"
   @other_firewalls "docs/firewalls.md"
 
-  @doc "Gives a host the usual table. These directions drop all but the loopback and established connections."
+  @doc """
+  Gives a host the usual table. These directions drop all but the loopback and established
+  connections.
+  """
   @spec close(Host.t(), [:input | :output]) :: :ok
   def close(host, directions) do
     chains =

@@ -1,9 +1,10 @@
 defmodule NativeGossip.Test.Formatter do
   @moduledoc """
-  ExUnit's own formatter, with three additions: the oldest running test whenever the output stalls, a line for each reason why
-  tests didn't run, and a command for each failed test.
+  ExUnit's own formatter, with three additions: the oldest running test whenever the output
+  stalls, a line for each reason why tests didn't run, and a command for each failed test.
 
-  If `TEST_SUMMARY` names a file, the summary is appended to it, so that `bin/test` can print it when all tests have ended.
+  If `TEST_SUMMARY` names a file, the summary is appended to it, so that `bin/test` can print it
+  when all tests have ended.
 
   With `FAIL_ON_SKIP=true`, a skipped test fails the run.
   """

@@ -43,7 +43,9 @@ defmodule NativeGossip.Test.Global do
     Enum.each(beams, &(:ok = Beam.call(&1, :global, :sync, [])))
   end
 
-  @doc "Makes a node's `global` forget a connected node, as it does after a dial that failed late."
+  @doc """
+  Makes a node's `global` forget a connected node, as it does after a dial that failed late.
+  """
   @spec forget(Beam.t(), Beam.t()) :: :ok
   def forget(beam, other) do
     connections = Beam.call(beam, :erlang, :nodes, [:visible, %{connection_id: true}])
@@ -53,7 +55,10 @@ defmodule NativeGossip.Test.Global do
     :ok
   end
 
-  @doc "Makes a node's `global` know another one without its names, as a late introduction by a third node does."
+  @doc """
+  Makes a node's `global` know another one without its names, as a late introduction by a third
+  node does.
+  """
   @spec drop_names(Beam.t(), Beam.t()) :: :ok
   def drop_names(beam, other) do
     :ok = forget(beam, other)
@@ -68,7 +73,10 @@ defmodule NativeGossip.Test.Global do
     :ok = Beam.call(beam, :global, :sync, [])
   end
 
-  @doc "Leaves another node's lock for exchanges on a node, as its locker does if it loses that node while it takes the lock."
+  @doc """
+  Leaves another node's lock for exchanges on a node, as its locker does if it loses that node
+  while it takes the lock.
+  """
   @dialyzer {:no_improper_lists, leak_lock: 2}
   @spec leak_lock(Beam.t(), Beam.t()) :: :ok
   def leak_lock(beam, other) do
@@ -86,7 +94,10 @@ defmodule NativeGossip.Test.Global do
   @spec change_layout(Beam.t()) :: :ok
   def change_layout(beam), do: intercept(beam, {__MODULE__, :proxy, []})
 
-  @doc "Starts a process that gets the messages for a node's `global`. Its first argument is the real server."
+  @doc """
+  Starts a process that gets the messages for a node's `global`. Its first argument is the real
+  server.
+  """
   @spec intercept(Beam.t(), {module, atom, [term]}) :: :ok
   def intercept(beam, {module, function, arguments}) do
     server = Beam.call(beam, Process, :whereis, [:global_name_server])
@@ -125,7 +136,10 @@ defmodule NativeGossip.Test.Global do
     churn()
   end
 
-  @doc "Takes a lock on all nodes, until `release/1`. With `:global`, it is the one that exchanges and registrations need."
+  @doc """
+  Takes a lock on all nodes, until `release/1`. With `:global`, it is the one that exchanges and
+  registrations need.
+  """
   @spec lock(Beam.t(), resource :: term) :: :ok
   def lock(beam, resource \\ :global) do
     _holder = Beam.call(beam, Kernel, :spawn, [__MODULE__, :hold_lock, [resource]])

@@ -7,7 +7,8 @@ defmodule NativeGossip.Test.LanCase do
   Each test is given `%{network: network}`; see `NativeGossip.Dev.Lan`. It is skipped, with the
   reason, where namespaces cannot be made, or where the option `:skip` holds a reason.
 
-  Networks share nothing and most of a test is waiting, so these tests run concurrently, unless `:async` is false.
+  Networks share nothing and most of a test is waiting, so these tests run concurrently, unless
+  `:async` is false.
   """
   defmacro __using__(options) do
     quote do

@@ -1,5 +1,8 @@
 defmodule NativeGossip.Test.LastWords do
-  @moduledoc "A child that calls a function when its application stops, as a server that finishes its work does."
+  @moduledoc """
+  A child that calls a function when its application stops, as a server that finishes its work
+  does.
+  """
   use GenServer, shutdown: :infinity
 
   @spec start_link({module, atom, list}) :: GenServer.on_start()

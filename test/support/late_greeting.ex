@@ -1,7 +1,8 @@
 defmodule NativeGossip.Test.LateGreeting do
   @moduledoc """
-  Makes a node that joins lose a peer's names, with plain Erlang. It greets that peer, the owner, but gets the owner's names
-  from a third node first. When the owner's answer to the greeting arrives at last, `global` deletes them.
+  Makes a node that joins lose a peer's names, with plain Erlang. It greets that peer, the owner,
+  but gets the owner's names from a third node first. When the owner's answer to the greeting
+  arrives at last, `global` deletes them.
   """
 
   alias NativeGossip.Dev.{Await, Beam}
@@ -16,10 +17,14 @@ defmodule NativeGossip.Test.LateGreeting do
   @spec loses_names?() :: boolean
   def loses_names?, do: String.to_integer(System.otp_release()) >= 28
 
-  @doc "Returns when the new node has the names of the other two, which are a cluster, and the answer is still to come."
+  @doc """
+  Returns when the new node has the names of the other two, which are a cluster, and the answer is
+  still to come.
+  """
   @spec join(new :: Beam.t(), owner :: Beam.t(), third :: Beam.t(), slow) :: :ok
   def join(new, owner, third, slow) do
-    # A conflict holds up the exchange with the third node, which has its lock on the owner by then.
+    # A conflict holds up the exchange with the third node, which has its lock on the owner by
+    # then.
     for beam <- [new, third], do: :yes = Global.register(beam, :conflict, &Global.slow_resolve/3)
     Global.connect(new, third)
     resolvers = fn -> Beam.call_all([new, third], Process, :whereis, [Global]) end
@@ -29,7 +34,8 @@ defmodule NativeGossip.Test.LateGreeting do
     Global.connect(new, owner)
     await_state(new, owner, :working)
 
-    # The owner only answers if it learns of the connection before the third node introduces the new one.
+    # The owner only answers if it learns of the connection before the third node introduces the
+    # new one.
     _ = Await.until("the owner is connected", fn -> Beam.connected(owner) end, &(new.name in &1))
 
     Enum.each([new, third], &Global.release/1)
@@ -65,7 +71,8 @@ defmodule NativeGossip.Test.LateGreeting do
       {:"$gen_cast", {:init_connect, _version, ^new, _locker}} = greeting ->
         hold(server, new, held ++ [greeting])
 
-      # A link keeps the order. If this overtook the greeting, the two would restart their handshake again and again.
+      # A link keeps the order. If this overtook the greeting, the two would restart their
+      # handshake again and again.
       {:init_connect_ack, ^new, _owners_tag, _own_tag} = ack ->
         hold(server, new, held ++ [ack])
 

@@ -1,14 +1,14 @@
 defmodule NativeGossip.Test.Listener do
   @moduledoc """
-  A TCP port on the loopback at which something stands in for an epmd or a node. It ends with the process that
-  started it.
+  A TCP port on the loopback at which something stands in for an epmd or a node. It ends with the
+  process that started it.
   """
 
   @loopback {127, 0, 0, 1}
 
   @doc """
-  Calls a function with each connection, in a process of its own; the connection is closed when it returns.
-  Returns the port.
+  Calls a function with each connection, in a process of its own; the connection is closed when it
+  returns. Returns the port.
   """
   @spec start((:gen_tcp.socket() -> term), keyword) :: :inet.port_number()
   def start(serve, options \\ []) do
@@ -61,8 +61,8 @@ defmodule NativeGossip.Test.Listener do
   end
 
   @doc """
-  Lets nothing through, as a firewall that drops: the queue of connections that nobody accepts is full, and
-  Linux drops what comes.
+  Lets nothing through, as a firewall that drops: the queue of connections that nobody accepts is
+  full, and Linux drops what comes.
   """
   @spec filtered :: :inet.port_number()
   def filtered do
@@ -72,7 +72,8 @@ defmodule NativeGossip.Test.Listener do
     port
   end
 
-  # Longer than the second after which Linux repeats what was lost: the loopback, too, loses packets under load.
+  # Longer than the second after which Linux repeats what was lost: the loopback, too, loses
+  # packets under load.
   defp fill(port) do
     case :gen_tcp.connect(@loopback, port, [], 1_500) do
       {:ok, _kept_open} -> fill(port)

@@ -1,5 +1,7 @@
 defmodule NativeGossip.Test.Load do
-  @moduledoc "Traffic on a node's connections, and work for its schedulers. An idle node hides most faults."
+  @moduledoc """
+  Traffic on a node's connections, and work for its schedulers. An idle node hides most faults.
+  """
 
   alias NativeGossip.Dev.{Await, Beam, Namespace, OsProcess}
   alias NativeGossip.Dev.Network.Host
@@ -26,7 +28,10 @@ defmodule NativeGossip.Test.Load do
   def send_much(node),
     do: :erlang.send({:nobody, node}, :binary.copy("x", 50_000_000), [:noconnect])
 
-  @doc "Runs in a node. Connects to another one, sends more than the OS takes, and disconnects 30 ms later."
+  @doc """
+  Runs in a node. Connects to another one, sends more than the OS takes, and disconnects 30 ms
+  later.
+  """
   @spec visit(node) :: boolean
   def visit(node) do
     data = :binary.copy("x", 10_000_000)
@@ -37,8 +42,9 @@ defmodule NativeGossip.Test.Load do
   end
 
   @doc """
-  Calls a function at the priority of Erlang's dials, in a node with one scheduler. For this long, no process of normal
-  priority runs. Returns the result, and whether it came during that time or after it.
+  Calls a function at the priority of Erlang's dials, in a node with one scheduler. For this long,
+  no process of normal priority runs. Returns the result, and whether it came during that time or
+  after it.
   """
   @spec call_starved(Beam.t(), {module, atom, list}, ms :: pos_integer) ::
           {:during | :after, term}
@@ -90,7 +96,10 @@ defmodule NativeGossip.Test.Load do
     Await.until("its data is dropped", sockets, &(&1 == ""))
   end
 
-  @doc "Sends SIGTERM, and waits until the VM has ended. A VM first waits for its sockets to send their data."
+  @doc """
+  Sends SIGTERM, and waits until the VM has ended. A VM first waits for its sockets to send their
+  data.
+  """
   @spec await_stop(Beam.t()) :: false
   def await_stop(beam) do
     Process.unlink(beam.peer)

@@ -8,7 +8,9 @@ defmodule NativeGossip.Test.Loopback do
     Enum.find(interfaces, &(&1.address == {127, 0, 0, 1})).name
   end
 
-  @doc "The interface that a packet is reported to have come by. The portable sockets don't know it."
+  @doc """
+  The interface that a packet is reported to have come by. The portable sockets don't know it.
+  """
   @spec reported :: String.t() | nil
   def reported, do: if(NativeGossip.Test.Requirement.linux_sockets() == nil, do: name())
 end

@@ -10,7 +10,10 @@ defmodule NativeGossip.Test.Manual do
     text
   end
 
-  @doc "Compiles a recipe once for many nodes, because loading the compiler would double the cost of each."
+  @doc """
+  Compiles a recipe once for many nodes, because loading the compiler would double the cost of
+  each.
+  """
   @spec compile(code :: String.t()) :: [{module, binary}]
   def compile(code) do
     beam = Beam.start_link(applications: [])

@@ -1,9 +1,15 @@
 defmodule NativeGossip.Test.NameServer do
-  @moduledoc "A name server on the loopback of one host, which only the programs of that host ask. It ends with its test."
+  @moduledoc """
+  A name server on the loopback of one host, which only the programs of that host ask. It ends
+  with its test.
+  """
 
   alias NativeGossip.Dev.Network.Host
 
-  @typedoc "The records by name and type. A query for `:silent` ones gets no answer, and one for `:servfail` ones that error."
+  @typedoc """
+  The records by name and type. A query for `:silent` ones gets no answer, and one for `:servfail`
+  ones that error.
+  """
   @type zone :: %{{String.t(), :a | :aaaa | :srv} => [term] | :silent | :servfail}
 
   @doc "Returns the server, and the host with a resolver that asks it."

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Test.Probed do
   @moduledoc """
-  What a probe could leave in the node that it asks. Started by a call into the node, it outlives its caller.
+  What a probe could leave in the node that it asks. Started by a call into the node, it outlives
+  its caller.
   """
   use GenServer
 
@@ -31,7 +32,9 @@ defmodule NativeGossip.Test.Probed do
     }
   end
 
-  @doc "Has net_kernel collect its garbage, in which there may be a handle of a connection that is gone."
+  @doc """
+  Has net_kernel collect its garbage, in which there may be a handle of a connection that is gone.
+  """
   @spec collect :: true
   def collect, do: :erlang.garbage_collect(Process.whereis(:net_kernel))
 

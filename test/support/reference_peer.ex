@@ -5,8 +5,8 @@ defmodule NativeGossip.Test.ReferencePeer do
       plain:   "heartbeat::" ETF [trailer]
       sealed:  IV(16) AES-256-CBC(key = SHA-256(secret), PKCS #7)("heartbeat::" ETF [trailer])
 
-  `encode/2` and `decode/2` are pure. The process opens a socket like any member of the group, sends
-  what it is told to send, and tells its owner whom it hears: `{:heard, name}`, or
+  `encode/2` and `decode/2` are pure. The process opens a socket like any member of the group,
+  sends what it is told to send, and tells its owner whom it hears: `{:heard, name}`, or
   `{:refused, reason}` for a packet that is no heartbeat under its secret.
   """
   use GenServer
@@ -43,7 +43,9 @@ defmodule NativeGossip.Test.ReferencePeer do
     with {:ok, plaintext} <- unseal(packet, secret), do: parse(plaintext)
   end
 
-  @doc "Whether it is the copy of a heartbeat for stock nodes, which has the atom tags 118 and 119."
+  @doc """
+  Whether it is the copy of a heartbeat for stock nodes, which has the atom tags 118 and 119.
+  """
   @spec stock_copy?(binary, secret) :: boolean
   def stock_copy?(packet, secret) do
     copy? = &match?({:ok, <<@prelude, 131, ?t, 1::32, 118, 4::16, "node", 119, _::binary>>}, &1)

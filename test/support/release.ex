@@ -1,6 +1,7 @@
 defmodule NativeGossip.Test.Release do
   @moduledoc """
-  The project in `test/project/neighbour`, which uses this one as its users do: makes a release of it and runs it.
+  The project in `test/project/neighbour`, which uses this one as its users do: makes a release of
+  it and runs it.
 
   The environment of every call is one that `environment/3` returned.
   """
@@ -28,8 +29,9 @@ defmodule NativeGossip.Test.Release do
   end
 
   @doc """
-  Makes the release of this name in `folder`; returns it. `neighbour` has Erlang in it, and `bare` has not.
-  Its templates and overlays are those in `rel` in that folder, if there are any. `project` is the folder of another project, whose only release is `my_app`.
+  Makes the release of this name in `folder`; returns it. `neighbour` has Erlang in it, and `bare`
+  has not. Its templates and overlays are those in `rel` in that folder, if there are any.
+  `project` is the folder of another project, whose only release is `my_app`.
   """
   @spec make(Path.t(), String.t(), Path.t()) :: Path.t()
   def make(folder, name \\ "neighbour", project \\ @project) do
@@ -56,7 +58,8 @@ defmodule NativeGossip.Test.Release do
   end
 
   @doc """
-  The environment of a node; without a port it has no topology to use it. Of the distribution `none` it has no name.
+  The environment of a node; without a port it has no topology to use it. Of the distribution
+  `none` it has no name.
   """
   @spec environment(Epmd.t(), String.t(), :inet.port_number() | nil, String.t()) :: environment
   def environment(epmd, node, gossip_port, distribution \\ "name") do
@@ -70,7 +73,10 @@ defmodule NativeGossip.Test.Release do
     ]
   end
 
-  @doc "Runs a command until the test ends. Its output and its exit status go to the mailbox of the test."
+  @doc """
+  Runs a command until the test ends. Its output and its exit status go to the mailbox of the
+  test.
+  """
   @spec open([String.t()], environment) :: port
   def open([program | arguments], environment) do
     environment = [{"ERL_CRASH_DUMP_SECONDS", "0"} | environment]
@@ -92,8 +98,8 @@ defmodule NativeGossip.Test.Release do
   def output(port), do: for({^port, {:data, text}} <- mailbox(), into: "", do: text)
 
   @doc """
-  Waits like `NativeGossip.Dev.Await.until/4`, but fails as soon as a command of this test has ended, unless `await_exit/1`
-  has expected that. A failure shows what the commands have printed.
+  Waits like `NativeGossip.Dev.Await.until/4`, but fails as soon as a command of this test has
+  ended, unless `await_exit/1` has expected that. A failure shows what the commands have printed.
   """
   @spec await(String.t(), (... -> value), (value -> as_boolean(term))) :: value when value: term
   def await(what, probe, accept?) do

@@ -9,7 +9,9 @@ defmodule NativeGossip.Test.Requirement do
   @spec linux :: String.t() | nil
   def linux, do: unless(File.dir?("/proc/sys/net"), do: "these tests need Linux")
 
-  @doc "Network namespaces, by actually making one: root in a container may still not be allowed to."
+  @doc """
+  Network namespaces, by actually making one: root in a container may still not be allowed to.
+  """
   @spec netns :: String.t() | nil
   def netns do
     unmet("network namespaces need Linux and root", ~w(nsenter ip bridge ss tc nft), ["true"])
@@ -30,7 +32,9 @@ defmodule NativeGossip.Test.Requirement do
     unmet("the rules for iptables need that program", ~w(iptables ip6tables), command)
   end
 
-  @doc "A bridge that says which groups its ports have joined; an emulated processor may not let it."
+  @doc """
+  A bridge that says which groups its ports have joined; an emulated processor may not let it.
+  """
   @spec bridge_groups :: String.t() | nil
   def bridge_groups do
     # Some kernels answer only where there is a bridge.
@@ -71,7 +75,10 @@ defmodule NativeGossip.Test.Requirement do
     end
   end
 
-  @doc "The socket code for Linux, which learns of routes, interfaces and unreachable hosts from the kernel."
+  @doc """
+  The socket code for Linux, which learns of routes, interfaces and unreachable hosts from the
+  kernel.
+  """
   @spec linux_sockets :: String.t() | nil
   def linux_sockets do
     portable? = System.get_env("NATIVE_GOSSIP_FEATURES", "") =~ "portable"

@@ -1,11 +1,13 @@
 defmodule NativeGossip.Test.Rust do
   @moduledoc """
-  The Rust half in other forms than the one that the application loads, built from what `cargo test` has built already.
+  The Rust half in other forms than the one that the application loads, built from what
+  `cargo test` has built already.
   """
 
   @library "libnative_gossip_nif.so"
 
-  # A workspace and an example: so dependencies have the features that `cargo test` gives them, and are not compiled again.
+  # A workspace and an example: so dependencies have the features that `cargo test` gives them,
+  # and are not compiled again.
   @build ~w(build --profile test --locked --quiet --workspace --example decode)
 
   @doc "The core's verdicts on packets, each of which is a line in hexadecimal."
@@ -22,7 +24,8 @@ defmodule NativeGossip.Test.Rust do
   @doc "The library with a feature."
   @spec library(String.t()) :: Path.t()
   def library(feature) do
-    # It has one name with any features, and cargo doesn't notice if another one has taken its place.
+    # It has one name with any features, and cargo doesn't notice if another one has taken its
+    # place.
     _ = File.rm(Path.join([built(), "deps", @library]))
     :ok = cargo(@build ++ ["--lib", "--features", "native_gossip_nif/" <> feature])
     Path.join(built(), @library)

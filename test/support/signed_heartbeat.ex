@@ -1,7 +1,7 @@
 defmodule NativeGossip.Test.SignedHeartbeat do
   @moduledoc """
-  Heartbeats with a trailer, made and read by Erlang's crypto from the description of the packet alone, with
-  nothing of this project in it:
+  Heartbeats with a trailer, made and read by Erlang's crypto from the description of the packet
+  alone, with nothing of this project in it:
 
       plain:   "heartbeat::" ETF trailer
       sealed:  IV(16) AES-256-CBC(key = SHA-256(secret), PKCS #7)("heartbeat::" ETF trailer)
@@ -134,7 +134,8 @@ defmodule NativeGossip.Test.SignedHeartbeat do
 
   @doc """
   Reads a packet as the stock strategy and a node of this one would together: the name by
-  `binary_to_term/1`, and what its trailer says, with the place of the secret by which it is signed.
+  `binary_to_term/1`, and what its trailer says, with the place of the secret by which it is
+  signed.
 
   `signed_by` is nil where there is no MAC, or one of none of these secrets.
   """

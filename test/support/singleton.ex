@@ -1,5 +1,8 @@
 defmodule NativeGossip.Test.Singleton do
-  @moduledoc "A child for every node. One of them leads, under a global name, and another takes over when it stops."
+  @moduledoc """
+  A child for every node. One of them leads, under a global name, and another takes over when it
+  stops.
+  """
   use GenServer
 
   @spec start_link(term) :: GenServer.on_start()

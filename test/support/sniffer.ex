@@ -1,13 +1,17 @@
 defmodule NativeGossip.Test.Sniffer do
   @moduledoc """
-  Reads every packet of the group inside a node, as the stock strategy of libcluster 3.5.0 and as another implementation of the
-  signatures would, and counts what it saw. Started by a call into the node, it outlives its caller.
+  Reads every packet of the group inside a node, as the stock strategy of libcluster 3.5.0 and as
+  another implementation of the signatures would, and counts what it saw. Started by a call into
+  the node, it outlives its caller.
   """
   use GenServer
 
   alias NativeGossip.Test.{ReferencePeer, SignedHeartbeat}
 
-  @typedoc "Whether a stock node without a secret reads it; its form, and the place of the secret that signed it."
+  @typedoc """
+  Whether a stock node without a secret reads it; its form, and the place of the secret that
+  signed it.
+  """
   @type seen ::
           {stock_reads? :: boolean, :plain | :sealed | :unread,
            signed_by :: non_neg_integer | nil}

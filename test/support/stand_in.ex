@@ -27,8 +27,9 @@ defmodule NativeGossip.Test.StandIn do
   defp packet(data), do: <<byte_size(data)::16>> <> data
 
   @doc """
-  Probes `b@127.0.0.1` as `a@127.0.0.1`, with the epmd at this port. Options are those of a probe; its
-  `:outside` is added to. Each step waits for its answer, so a test that expects none passes a `:step_timeout`.
+  Probes `b@127.0.0.1` as `a@127.0.0.1`, with the epmd at this port. Options are those of a probe;
+  its `:outside` is added to. Each step waits for its answer, so a test that expects none passes a
+  `:step_timeout`.
   """
   @spec probe(:inet.port_number(), keyword) :: Probe.Result.t()
   def probe(epmd_port, options \\ []) do

@@ -1,13 +1,13 @@
 defmodule NativeGossip.Test.StrategyCase do
   @moduledoc """
-  The frame of a test of one strategy in this BEAM, with a secret, on the loopback, and of packets that are sent
-  to it alone.
+  The frame of a test of one strategy in this BEAM, with a secret, on the loopback, and of packets
+  that are sent to it alone.
 
       use NativeGossip.Test.StrategyCase
 
   Each test is given `%{port: port, socket: socket}`. The heartbeats are made by
-  `NativeGossip.Test.SignedHeartbeat`, which knows nothing of the code under test. A connection attempt tells
-  the test, `{:connect, node}`, and so does the log, `{:line, level, text}`.
+  `NativeGossip.Test.SignedHeartbeat`, which knows nothing of the code under test. A connection
+  attempt tells the test, `{:connect, node}`, and so does the log, `{:line, level, text}`.
   """
 
   alias NativeGossip.Dev.{Await, Inside}
@@ -53,7 +53,8 @@ defmodule NativeGossip.Test.StrategyCase do
         hearing()
       end
 
-      # The same, beside a peer that tells the test of each packet; returns our incarnation as well.
+      # The same, beside a peer that tells the test of each packet; returns our incarnation as
+      # well.
       def start_and_read(port, options) do
         {:ok, _} = NativeGossip.Test.ReferencePeer.start_link(port: port, raw: true)
         strategy = start(port, options)
@@ -63,7 +64,8 @@ defmodule NativeGossip.Test.StrategyCase do
 
       def stop, do: stop_supervised!(Cluster.Supervisor)
 
-      # Does it twice, and the second time without an atom: at first what is loaded and logged may need some.
+      # Does it twice, and the second time without an atom: at first what is loaded and logged may
+      # need some.
       def without_atoms(do_it) do
         load_modules()
         do_it.()
@@ -112,7 +114,10 @@ defmodule NativeGossip.Test.StrategyCase do
     strategy
   end
 
-  @doc "Loads all code that may run while a test counts atoms. Events are logged up to seconds after their packets."
+  @doc """
+  Loads all code that may run while a test counts atoms. Events are logged up to seconds after
+  their packets.
+  """
   @spec load_modules :: :ok
   def load_modules do
     applications = ~w(kernel stdlib elixir logger ex_unit telemetry libcluster native_gossip)a
@@ -128,7 +133,9 @@ defmodule NativeGossip.Test.StrategyCase do
     incarnation
   end
 
-  @doc "Has the packets judged, in their order: returns what was counted of them, by cause or kind."
+  @doc """
+  Has the packets judged, in their order: returns what was counted of them, by cause or kind.
+  """
   @spec judged(context, pid, [binary]) :: %{atom => pos_integer}
   def judged(context, strategy, packets) do
     before = counted(strategy)

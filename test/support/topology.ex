@@ -6,8 +6,8 @@ defmodule NativeGossip.Test.Topology do
   """
 
   @doc """
-  The spec of a topology, for `Cluster.Supervisor`: these options beside `port` and `multicast_if`,
-  and other keys of a spec in `more`.
+  The spec of a topology, for `Cluster.Supervisor`: these options beside `port` and
+  `multicast_if`, and other keys of a spec in `more`.
   """
   @spec spec(:inet.port_number(), keyword, keyword) :: keyword
   def spec(port, options \\ [], more \\ []) do
@@ -21,8 +21,8 @@ defmodule NativeGossip.Test.Topology do
   end
 
   @doc """
-  Starts a strategy of a topology `:alone` that no permanent child is: of nobody, of a supervisor that is dynamic, or
-  of one that forgets what ends. It outlives the call.
+  Starts a strategy of a topology `:alone` that no permanent child is: of nobody, of a supervisor
+  that is dynamic, or of one that forgets what ends. It outlives the call.
   """
   @spec start_alone(:nobody | :dynamic | :temporary, :inet.port_number()) :: :ok
   def start_alone(parent, port) do
@@ -72,7 +72,9 @@ defmodule NativeGossip.Test.Topology do
     answer
   end
 
-  @doc "A `connect` that asks the test, `{:connect, node, pid}`, which sends it `{:answer, answer}`."
+  @doc """
+  A `connect` that asks the test, `{:connect, node, pid}`, which sends it `{:answer, answer}`.
+  """
   @spec ask(pid, node) :: term
   def ask(test, node) do
     send(test, {:connect, node, self()})

@@ -1,7 +1,8 @@
 defmodule NativeGossip.Dev.Everyday.Actions do
   @moduledoc "The parts of `NativeGossip.Dev.Everyday` that run inside its nodes."
 
-  # More than the buffers of a connection hold, so that some of it is still unsent when the connection ends.
+  # More than the buffers of a connection hold, so that some of it is still unsent when the
+  # connection ends.
   @message_bytes 900_000
 
   @spec connect(node) :: boolean | :ignored
@@ -20,7 +21,10 @@ defmodule NativeGossip.Dev.Everyday.Actions do
     receive do: ({:DOWN, ^monitor, _, _, reason} -> reason)
   end
 
-  @doc "Sends a large message to the sink of a node, and gives Erlang a moment to hand it to the connection."
+  @doc """
+  Sends a large message to the sink of a node, and gives Erlang a moment to hand it to the
+  connection.
+  """
   @spec send_last_message(node) :: :ok
   def send_last_message(node) do
     send({__MODULE__, node}, :binary.copy("x", @message_bytes))

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Dev.Network.Filter do
   @moduledoc """
-  What gets lost between the hosts of a network, where each of them sees nothing wrong with itself.
+  What gets lost between the hosts of a network, where each of them sees nothing wrong with
+  itself.
   """
   alias NativeGossip.Dev.Namespace
   alias NativeGossip.Dev.Network.{Host, Interface}
@@ -11,14 +12,16 @@ defmodule NativeGossip.Dev.Network.Filter do
   @forgotten_ms 1_500
 
   @doc """
-  Drops this percentage of the UDP packets to this port that reach the host, its own included: those of a strategy,
-  and none of TCP or of name resolution.
+  Drops this percentage of the UDP packets to this port that reach the host, its own included:
+  those of a strategy, and none of TCP or of name resolution.
   """
   @spec lose(Host.t(), 1..99, :inet.port_number()) :: :ok
   def lose(host, percent, port),
     do: add_rules(host, :loss, input: "udp dport #{port} numgen random mod 100 < #{percent} drop")
 
-  @doc "No other host can connect to this one by TCP: it is told so at once. It can connect to others."
+  @doc """
+  No other host can connect to this one by TCP: it is told so at once. It can connect to others.
+  """
   @spec refuse_connections(Host.t()) :: :ok
   def refuse_connections(host) do
     add_rules(host, :refuse,
@@ -36,7 +39,9 @@ defmodule NativeGossip.Dev.Network.Filter do
   def hide_closing(host),
     do: add_rules(host, :drops, output: "oifname != lo tcp flags & (fin | rst) != 0 drop")
 
-  @doc "Puts the host behind NAT: others only reach it at this address, which its heartbeats don't list."
+  @doc """
+  Puts the host behind NAT: others only reach it at this address, which its heartbeats don't list.
+  """
   @spec publish(Host.t(), String.t()) :: :ok
   def publish(host, address) do
     Namespace.ip(host.enter, ["addr add #{address}/32 dev lo"])
@@ -63,7 +68,8 @@ defmodule NativeGossip.Dev.Network.Filter do
   end
 
   @doc """
-  What TCP to this port of the host meets from now on: `"drop"`, or nft's `"reject with …"`; nil lets it through.
+  What TCP to this port of the host meets from now on: `"drop"`, or nft's `"reject with …"`; nil
+  lets it through.
   """
   @spec guard_port(Host.t(), :inet.port_number(), String.t() | nil) :: :ok
   def guard_port(host, port, verdict) do
@@ -71,7 +77,9 @@ defmodule NativeGossip.Dev.Network.Filter do
     if verdict, do: add_rules(host, :guard, input: "tcp dport #{port} #{verdict}"), else: :ok
   end
 
-  @doc "The host drops UDP to this port, that comes in or goes out: as a firewall of its own would."
+  @doc """
+  The host drops UDP to this port, that comes in or goes out: as a firewall of its own would.
+  """
   @spec drop_udp(Host.t(), :input | :output, :inet.port_number()) :: :ok
   def drop_udp(host, direction, port),
     do: add_rules(host, :drops, [{direction, "udp dport #{port} drop"}])
@@ -121,8 +129,8 @@ defmodule NativeGossip.Dev.Network.Filter do
   @doc """
   The bridge of LAN 0 learns who has joined which group, and forwards a group to those alone.
 
-  It is to be told before the hosts join: it asks them once, at its start, and never again. A switch
-  that asks every two minutes may leave a host deaf for as long.
+  It is to be told before the hosts join: it asks them once, at its start, and never again. A
+  switch that asks every two minutes may leave a host deaf for as long.
   """
   @spec snoop(Host.t()) :: :ok
   def snoop(%Host{switch: switch}) do
@@ -147,7 +155,8 @@ defmodule NativeGossip.Dev.Network.Filter do
   @doc """
   The bridge forgets that this host has joined the group, and the host is not told.
 
-  A host says twice what it joins, the second time a second later at most: then it is forgotten again.
+  A host says twice what it joins, the second time a second later at most: then it is forgotten
+  again.
   """
   @spec forget(Host.t(), String.t()) :: :ok
   def forget(host, group), do: forget(host, group, now())

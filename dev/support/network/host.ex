@@ -3,8 +3,8 @@ defmodule NativeGossip.Dev.Network.Host do
   One host of a network.
 
   `address` is the one its nodes are named by, `family` that of the addresses its interfaces get,
-  `enter` the command line in front of a program that runs there. `switch` is the namespace in which
-  the other ends of its interfaces are.
+  `enter` the command line in front of a program that runs there. `switch` is the namespace in
+  which the other ends of its interfaces are.
   """
   alias NativeGossip.Dev.Namespace
 

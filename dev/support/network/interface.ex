@@ -2,8 +2,8 @@ defmodule NativeGossip.Dev.Network.Interface do
   @moduledoc """
   The interfaces of a host, one for each LAN it is on: `eth0` on LAN 0, `eth1` on LAN 1.
 
-  The hardware address follows from host and LAN, as a card keeps its own: else the other hosts would
-  talk to the old one for as long as they remember it.
+  The hardware address follows from host and LAN, as a card keeps its own: else the other hosts
+  would talk to the old one for as long as they remember it.
   """
   alias NativeGossip.Dev.{Await, Namespace}
   alias NativeGossip.Dev.Network.Host
@@ -73,8 +73,8 @@ defmodule NativeGossip.Dev.Network.Interface do
   end
 
   @doc """
-  The same host with an address on `lo` too, by which it is then called: these others find it there,
-  whatever becomes of its address on LAN 0.
+  The same host with an address on `lo` too, by which it is then called: these others find it
+  there, whatever becomes of its address on LAN 0.
   """
   @spec with_steady_address(Host.t(), [Host.t()]) :: Host.t()
   def with_steady_address(host, others) do

@@ -1,6 +1,7 @@
 defmodule Mix.NativeGossip.Library do
   @moduledoc false
-  # Provides the Rust library: one that `bin/package` put into the package, or else one that cargo builds.
+  # Provides the Rust library: one that `bin/package` put into the package, or else one that cargo
+  # builds.
 
   alias Mix.NativeGossip.Target
 
@@ -87,8 +88,8 @@ defmodule Mix.NativeGossip.Library do
     end
   end
 
-  # For tests: `portable` makes Linux run the socket code of other systems. Cargo would confuse two libraries in one folder,
-  # so each set of features gets its own.
+  # For tests: `portable` makes Linux run the socket code of other systems. Cargo would confuse
+  # two libraries in one folder, so each set of features gets its own.
   defp features do
     case System.get_env("NATIVE_GOSSIP_FEATURES", "") do
       "" -> []
@@ -96,7 +97,8 @@ defmodule Mix.NativeGossip.Library do
     end
   end
 
-  # Cargo's configuration can move the library, so its path is read from the JSON that cargo prints.
+  # Cargo's configuration can move the library, so its path is read from the JSON that cargo
+  # prints.
   defp library_path(output) do
     [_, path] =
       Regex.run(~r/"name":"native_gossip_nif".*"filenames":\["([^"]+\.(?:so|dylib|dll))"/, output)

@@ -30,7 +30,8 @@ defmodule Mix.NativeGossip.Target do
   @spec extension() :: String.t()
   def extension, do: if(system() =~ ~r/windows|win32|mingw/, do: "dll", else: "so")
 
-  # The systems as Erlang, Nerves, Rust and the distributions name them. The first match counts. `bin/package` reads this.
+  # The systems as Erlang, Nerves, Rust and the distributions name them. The first match counts.
+  # `bin/package` reads this.
   defp libraries do
     [
       {~r/^(x86_64|amd64|x64)-.*(musl$|alpine)/, "x86_64-unknown-linux-musl"},
@@ -48,7 +49,8 @@ defmodule Mix.NativeGossip.Target do
 
   defp host, do: List.to_string(:erlang.system_info(:system_architecture))
 
-  # TARGET_ABI is enough to name another system, as for rustler_precompiled. Burrito's users only set it to musl.
+  # TARGET_ABI is enough to name another system, as for rustler_precompiled. Burrito's users only
+  # set it to musl.
   defp implied_os do
     case {variable("TARGET_ABI"), :os.type()} do
       {nil, _os} -> nil
@@ -58,7 +60,8 @@ defmodule Mix.NativeGossip.Target do
     end
   end
 
-  # Many builds have a TARGET_ARCH for other reasons, so it doesn't count alone. What the variables leave out is as here.
+  # Many builds have a TARGET_ARCH for other reasons, so it doesn't count alone. What the
+  # variables leave out is as here.
   defp device(os) do
     arch = variable("TARGET_ARCH") || host_arch()
     abi = variable("TARGET_ABI") || if(os == "linux" and host() =~ ~r/musl|alpine/, do: "musl")

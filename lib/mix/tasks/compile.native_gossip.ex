@@ -2,8 +2,8 @@ defmodule Mix.Tasks.Compile.NativeGossip do
   @moduledoc """
   Installs the Rust library in the application's `priv/native`. `mix compile` runs this for you.
 
-  The package contains libraries for common systems. Cargo builds one from source in a checkout, for another system, or if
-  `NATIVE_GOSSIP_BUILD=1` is set.
+  The package contains libraries for common systems. Cargo builds one from source in a checkout,
+  for another system, or if `NATIVE_GOSSIP_BUILD=1` is set.
 
   It also writes `native_gossip.appup`, for upgrades of a running release.
   """
@@ -26,7 +26,8 @@ defmodule Mix.Tasks.Compile.NativeGossip do
     {result, []}
   rescue
     error ->
-      # Mix considers a dependency compiled if this file exists, even from an earlier build. Without it, Mix tries again.
+      # Mix considers a dependency compiled if this file exists, even from an earlier build.
+      # Without it, Mix tries again.
       _ = File.rm(Path.join(Mix.Project.compile_path(), "native_gossip.app"))
       reraise error, __STACKTRACE__
   end
@@ -41,7 +42,8 @@ defmodule Mix.Tasks.Compile.NativeGossip do
     if File.read(path) == {:ok, contents} do
       :noop
     else
-      # A running VM may have mapped the old file. Writing to it would corrupt that mapping, so a new file replaces it.
+      # A running VM may have mapped the old file. Writing to it would corrupt that mapping, so a
+      # new file replaces it.
       new = "#{path}.#{System.pid()}"
       File.mkdir_p!(Path.dirname(path))
       File.write!(new, contents)

@@ -1,7 +1,8 @@
 defmodule Mix.Tasks.NativeGossip.Doctor do
   @shortdoc "Finds out why nodes don't meet"
   @moduledoc """
-  Runs `NativeGossip.Doctor` on this host, next to any running nodes and without starting your application.
+  Runs `NativeGossip.Doctor` on this host, next to any running nodes and without starting your
+  application.
 
       $ mix native_gossip.doctor --child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'
       $ mix native_gossip.doctor --topology lan --seconds 20
@@ -19,7 +20,8 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
   | `--answer` | answer such tests for a minute |
   | `--json` | print JSON instead of text |
 
-  Exits with status 1 if there are findings. In a release, call `NativeGossip.Doctor.run/1` instead.
+  Exits with status 1 if there are findings. In a release, call `NativeGossip.Doctor.run/1`
+  instead.
   """
   use Mix.Task
 

@@ -1,12 +1,13 @@
 defmodule Mix.Tasks.NativeGossip.Gen.Secret do
   @shortdoc "Generates a secret for NativeGossip.Strategy"
   @moduledoc """
-  Generates a secret for the option `secret` of `NativeGossip.Strategy`: 32 random bytes in base64.
+  Generates a secret for the option `secret` of `NativeGossip.Strategy`: 32 random bytes in
+  base64.
 
       $ mix native_gossip.gen.secret
 
-  The instructions go to stderr. In scripts, use `openssl rand -hex 32` instead: Mix may compile before it runs a task,
-  and that output would end up in the secret.
+  The instructions go to stderr. In scripts, use `openssl rand -hex 32` instead: Mix may compile
+  before it runs a task, and that output would end up in the secret.
 
   Nothing is written to a file. All nodes of a cluster need the same secret.
   """

@@ -1,6 +1,7 @@
 defmodule NativeGossip.ClusterMap.Answer do
   @moduledoc false
-  # One node's contribution to a map. Other versions call `give/1` and read its result, so fields may only be added.
+  # One node's contribution to a map. Other versions call `give/1` and read its result, so fields
+  # may only be added.
 
   alias NativeGossip.{Peer, Status}
   alias NativeGossip.ClusterMap.WireFormat
@@ -102,7 +103,10 @@ defmodule NativeGossip.ClusterMap.Answer do
     |> Enum.map(&Status.refusal(&1, status))
   end
 
-  @doc "The parts of a node's setup that a comparison's advice depends on. `like` fills in what an older version leaves out."
+  @doc """
+  The parts of a node's setup that a comparison's advice depends on. `like` fills in what an older
+  version leaves out.
+  """
   @spec setup(t | nil, like :: Setup.t()) :: Setup.t()
   def setup(nil, like), do: like
 

@@ -1,6 +1,7 @@
 defmodule NativeGossip.ClusterMap.Comparison do
   @moduledoc false
-  # The findings that no single node can have: which nodes don't hear each other, and which didn't answer.
+  # The findings that no single node can have: which nodes don't hear each other, and which didn't
+  # answer.
   #
   # A pair is *deaf* if `from` gets no heartbeats from `to`, although `to` is known to send them.
 
@@ -11,7 +12,10 @@ defmodule NativeGossip.ClusterMap.Comparison do
   @typedoc "The code and the facts of a finding."
   @type observation :: {atom, keyword}
 
-  @doc "Has one finding per node rather than per pair: a cluster that is split in half has thousands of deaf pairs."
+  @doc """
+  Has one finding per node rather than per pair: a cluster that is split in half has thousands of
+  deaf pairs.
+  """
   @spec of_hearing([HearingMatrix.t()]) :: [observation]
   def of_hearing(pairs) do
     deaf = only_in_deaf_pairs(pairs, :from)
@@ -27,8 +31,8 @@ defmodule NativeGossip.ClusterMap.Comparison do
     ])
   end
 
-  # The nodes that hear no other node (`:from`), or that no other node hears (`:to`). One deaf pair doesn't show which end
-  # is at fault, so it takes two.
+  # The nodes that hear no other node (`:from`), or that no other node hears (`:to`). One deaf
+  # pair doesn't show which end is at fault, so it takes two.
   defp only_in_deaf_pairs(pairs, pair_end) do
     pairs
     |> Enum.group_by(&Map.fetch!(&1, pair_end), & &1.hearing)
@@ -54,7 +58,8 @@ defmodule NativeGossip.ClusterMap.Comparison do
     end)
   end
 
-  # The code depends on the opposite direction. If that is deaf too, one of the two pairs is enough.
+  # The code depends on the opposite direction. If that is deaf too, one of the two pairs is
+  # enough.
   defp code(_pair, :heard), do: :one_way
   defp code(pair, :deaf) when pair.from < pair.to, do: :apart
   defp code(_pair, :deaf), do: :duplicate

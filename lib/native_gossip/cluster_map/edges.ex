@@ -13,7 +13,9 @@ defmodule NativeGossip.ClusterMap.Edges do
             :healthy | :unknown | :not_connected | :no_answer | :one_way | :not_heard | :lossy
         }
 
-  @doc "Leaves out nodes that are gone. A link is `:unknown` if neither node reported its connections."
+  @doc """
+  Leaves out nodes that are gone. A link is `:unknown` if neither node reported its connections.
+  """
   @spec between(ClusterMap.t(), [ClusterMap.node_map()]) :: [t]
   def between(map, nodes) do
     present = Enum.filter(nodes, &(&1.lost_ms == nil))
@@ -45,7 +47,8 @@ defmodule NativeGossip.ClusterMap.Edges do
     end
   end
 
-  # A finding that blames a third node is about the links to that node, so it doesn't count for this one.
+  # A finding that blames a third node is about the links to that node, so it doesn't count for
+  # this one.
   defp about?(finding, a, b) do
     a in finding.nodes and b in finding.nodes and Enum.all?(finding.faulty, &(&1 in [a, b]))
   end

@@ -1,7 +1,7 @@
 defmodule NativeGossip.ClusterMap.Findings do
   @moduledoc false
-  # The findings of a map: those that the nodes report, and those of the `Comparison`. Where both describe one problem,
-  # the one that says more stays.
+  # The findings of a map: those that the nodes report, and those of the `Comparison`. Where both
+  # describe one problem, the one that says more stays.
 
   alias NativeGossip.{ClusterMap, Deprecated, Finding}
   alias NativeGossip.ClusterMap.{Answer, Comparison, HearingMatrix, Reports}
@@ -43,7 +43,8 @@ defmodule NativeGossip.ClusterMap.Findings do
     |> Finding.sort()
   end
 
-  # The advice is for the node that doesn't hear or answer. It is probably set up like the one that asks.
+  # The advice is for the node that doesn't hear or answer. It is probably set up like the one
+  # that asks.
   defp to_finding({code, facts}, answers, asker) do
     usual = Answer.setup(answers[asker], %Setup{})
     Finding.new(code, facts, Answer.setup(answers[facts[:node]], usual))
@@ -77,7 +78,8 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   defp own_findings(_node, answer), do: answer.findings
 
-  # With other nodes in the map, the comparison says more than a node's own `:alone` or `:fell_silent`.
+  # With other nodes in the map, the comparison says more than a node's own `:alone` or
+  # `:fell_silent`.
   defp superseded?(%{code: :alone}, _pairs, present), do: length(present) > 1
 
   defp superseded?(%{code: :fell_silent, nodes: [peer]}, pairs, present) do
@@ -116,7 +118,8 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   ## What the comparison shows
 
-  # Whether a node's own finding already covers this one: `global` names the same pair, or the host has a fault.
+  # Whether a node's own finding already covers this one: `global` names the same pair, or the
+  # host has a fault.
   defp explained?(%{code: :apart, nodes: pair}, reported) do
     Enum.any?(reported, &(&1.code == :kept_apart and &1.nodes == pair))
   end
@@ -125,8 +128,8 @@ defmodule NativeGossip.ClusterMap.Findings do
     Enum.any?(reported, &(&1.code in Table.codes(:host) and nodes -- &1.faulty == []))
   end
 
-  # With one common seed, it is normal that nodes don't hear each other. They only stay apart if a flag keeps `global`
-  # from dialling, so that comes before firewalls and switches.
+  # With one common seed, it is normal that nodes don't hear each other. They only stay apart if a
+  # flag keeps `global` from dialling, so that comes before firewalls and switches.
   defp blame_flag(%{code: code, nodes: names} = finding, answers) when code in @of_unmet_nodes do
     flags =
       for name <- names,
@@ -141,7 +144,8 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   defp blame_flag(finding, _answers), do: finding
 
-  # Among several nodes, a comparison can't tell which one has the problem. So only a finding about one node blames it.
+  # Among several nodes, a comparison can't tell which one has the problem. So only a finding
+  # about one node blames it.
   defp attribute(%{nodes: [node]} = finding) do
     Map.merge(finding, %{seen_by: [], faulty: [node]})
   end

@@ -1,14 +1,15 @@
 defmodule NativeGossip.ClusterMap.HearingMatrix do
   @moduledoc false
-  # How each node of a map sees each other one. A *link* is what one node reports about one of its peers.
+  # How each node of a map sees each other one. A *link* is what one node reports about one of its
+  # peers.
 
   alias NativeGossip.ClusterMap
   alias NativeGossip.Diagnosis.Thresholds
 
   @typedoc """
-  How `from` sees `to`. If no heartbeats arrive, `hearing` is `:deaf` if `to` is known to send them, and `:silent` if it may
-  not send at all. It is `:unknown` if `from` didn't report its peers. `connected` is nil if neither node reported its
-  connections.
+  How `from` sees `to`. If no heartbeats arrive, `hearing` is `:deaf` if `to` is known to send
+  them, and `:silent` if it may not send at all. It is `:unknown` if `from` didn't report its
+  peers. `connected` is nil if neither node reported its connections.
   """
   @type t :: %{
           from: String.t(),
@@ -47,7 +48,10 @@ defmodule NativeGossip.ClusterMap.HearingMatrix do
   @spec hears?(ClusterMap.node_map(), name :: String.t()) :: boolean
   def hears?(node, name), do: Thresholds.recent?(node.hears[name][:heard_ms], node.interval_ms)
 
-  @doc "The links of a node whose peers run: they were heard lately, and have neither left nor gone down since."
+  @doc """
+  The links of a node whose peers run: they were heard lately, and have neither left nor gone down
+  since.
+  """
   @spec live_links(links :: Enumerable.t(), interval_ms :: integer | nil) :: [map]
   def live_links(links, interval_ms) do
     Enum.filter(

@@ -1,6 +1,7 @@
 defmodule NativeGossip.ClusterMap.Html do
   @moduledoc false
-  # A map as HTML: findings, picture, peers. It uses the class names of Bootstrap, which LiveDashboard has.
+  # A map as HTML: findings, picture, peers. It uses the class names of Bootstrap, which
+  # LiveDashboard has.
 
   import NativeGossip.Output.Html
 

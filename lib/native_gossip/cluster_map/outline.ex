@@ -12,7 +12,10 @@ defmodule NativeGossip.ClusterMap.Outline do
   # Findings shown for each code. The JSON has all.
   @shown 10
 
-  @doc "The nodes to show, by name. If there are too many, the asking node, lost nodes and those with warnings take priority."
+  @doc """
+  The nodes to show, by name. If there are too many, the asking node, lost nodes and those with
+  warnings take priority.
+  """
   @spec nodes(ClusterMap.t()) :: [ClusterMap.node_map()]
   def nodes(map) do
     warned = for %{level: :warning} = finding <- map.findings, name <- finding.nodes, do: name

@@ -1,7 +1,7 @@
 defmodule NativeGossip.ClusterMap.Picture do
   @moduledoc false
-  # A map as an SVG: numbered nodes on a ring, healthy and unknown links faint, and all others bold. Names would be too small on a
-  # phone, so they stand in a list beside it.
+  # A map as an SVG: numbered nodes on a ring, healthy and unknown links faint, and all others
+  # bold. Names would be too small on a phone, so they stand in a list beside it.
 
   import NativeGossip.Output.Html
 

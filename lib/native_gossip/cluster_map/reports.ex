@@ -1,8 +1,10 @@
 defmodule NativeGossip.ClusterMap.Reports do
   @moduledoc false
-  # Merges the findings that the nodes report, so that one fault is one finding, at the node that has it.
+  # Merges the findings that the nodes report, so that one fault is one finding, at the node that
+  # has it.
   #
-  # A report about exactly one other node concerns the *link* between the two. Its other end may report the same problem.
+  # A report about exactly one other node concerns the *link* between the two. Its other end may
+  # report the same problem.
 
   alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Output.Words
@@ -23,8 +25,8 @@ defmodule NativeGossip.ClusterMap.Reports do
   defp link({reporter, %{nodes: [other]}}), do: Enum.sort([reporter, other])
   defp link(_about_itself_or_a_pair), do: nil
 
-  # Some nodes know the cause sooner than others. So a vague report is dropped if a specific one is about the same nodes or
-  # the same link.
+  # Some nodes know the cause sooner than others. So a vague report is dropped if a specific one
+  # is about the same nodes or the same link.
   defp without_vague(reports) do
     explained =
       reports
@@ -39,7 +41,8 @@ defmodule NativeGossip.ClusterMap.Reports do
 
   defp subjects({_reporter, finding} = report), do: [finding.nodes, link(report)]
 
-  # Nodes that see the same may give different advice, which depends on their setup and their version.
+  # Nodes that see the same may give different advice, which depends on their setup and their
+  # version.
   defp merge_identical(reports) do
     reports
     |> Enum.group_by(fn {_reporter, finding} -> Map.delete(finding, :fix) end)
@@ -67,7 +70,8 @@ defmodule NativeGossip.ClusterMap.Reports do
     |> Enum.map(fn {suspects, reports} -> combine(reports, suspects) end)
   end
 
-  # A problem on several links of one node is that node's. With only one link, either end may have it.
+  # A problem on several links of one node is that node's. With only one link, either end may have
+  # it.
   defp suspects({reporter, %{nodes: [other]}} = report, links_per_node) do
     cond do
       links_per_node[reporter] > links_per_node[other] -> [reporter]
@@ -91,7 +95,8 @@ defmodule NativeGossip.ClusterMap.Reports do
     })
   end
 
-  # If the reporter is the faulty node, the example names only one of its peers, so the sentence counts the others.
+  # If the reporter is the faulty node, the example names only one of its peers, so the sentence
+  # counts the others.
   defp seen(example, faulty, _nodes) when faulty in [[], example.nodes], do: example.seen
 
   defp seen(example, _faulty_reporter, nodes) do

@@ -1,7 +1,7 @@
 defmodule NativeGossip.ClusterMap.Survey do
   @moduledoc false
-  # Asks all connected nodes for their answers at once. The Mix task of any version calls `take/2` remotely, so the shape
-  # of its result has to stay.
+  # Asks all connected nodes for their answers at once. The Mix task of any version calls `take/2`
+  # remotely, so the shape of its result has to stay.
 
   alias NativeGossip.ClusterMap.Answer
   alias NativeGossip.Output.Words
@@ -27,7 +27,8 @@ defmodule NativeGossip.ClusterMap.Survey do
 
   @spec take(topology :: atom | pid, timeout_ms :: pos_integer) :: t
   def take(name_or_pid, timeout) do
-    # A topology may run twice. `find!/1` is only called for its error, which lists those that run.
+    # A topology may run twice. `find!/1` is only called for its error, which lists those that
+    # run.
     %{topology: topology} = Directory.find(name_or_pid) || Directory.find!(name_or_pid)
     {asked, unasked} = Enum.split([node() | Enum.sort(Node.list(:connected))], @max_nodes)
 

@@ -1,7 +1,8 @@
 defmodule NativeGossip.ClusterMap.WireFormat do
   @moduledoc false
-  # Writes and reads the data that nodes of different versions exchange. It contains only maps with string keys, lists,
-  # strings and numbers. A reader ignores unknown keys, and treats a value of the wrong type as missing.
+  # Writes and reads the data that nodes of different versions exchange. It contains only maps
+  # with string keys, lists, strings and numbers. A reader ignores unknown keys, and treats a
+  # value of the wrong type as missing.
 
   alias NativeGossip.Diagnosis.Table
 
@@ -18,7 +19,8 @@ defmodule NativeGossip.ClusterMap.WireFormat do
           | {:optional, t}
           | {:record, [{atom, t}]}
 
-  # The asking node holds the answers of the whole cluster in memory, so lists and strings are limited.
+  # The asking node holds the answers of the whole cluster in memory, so lists and strings are
+  # limited.
   @max_items 1_024
   @max_text 600
 
@@ -40,7 +42,10 @@ defmodule NativeGossip.ClusterMap.WireFormat do
   def write(type, value) when type in [:string, :code, :level], do: to_string(value)
   def write(_number_or_boolean, value), do: value
 
-  @doc "A missing value becomes nil, or else an empty list, 0, false, the code `:fault` or the level `:warning`."
+  @doc """
+  A missing value becomes nil, or else an empty list, 0, false, the code `:fault` or the level
+  `:warning`.
+  """
   @spec read(t, term) :: term
   def read({:record, fields}, %{} = given) do
     Map.new(fields, fn {field, type} ->

@@ -2,9 +2,9 @@ defmodule NativeGossip.Diagnosis.Advice do
   @moduledoc false
   # What to do about a finding: a pure function of its code, its facts and the node's `Setup`.
   #
-  # Each row has codes, conditions on the facts and the setup, and the advice. The first row that fits wins. If none does,
-  # `Table` has the advice. It gives the action that most likely cures the node, and at most one more. Rarer checks belong
-  # in docs/troubleshooting.md.
+  # Each row has codes, conditions on the facts and the setup, and the advice. The first row that
+  # fits wins. If none does, `Table` has the advice. It gives the action that most likely cures
+  # the node, and at most one more. Rarer checks belong in docs/troubleshooting.md.
 
   import NativeGossip.Diagnosis.Caveats
 
@@ -31,7 +31,8 @@ defmodule NativeGossip.Diagnosis.Advice do
   @same_epmd "check that the other node belongs to this cluster and has ERL_EPMD_PORT={epmd_port} too"
   @unusual {:not, [nil, 4369]}
 
-  # During a blue/green deploy, the two releases on a host share their port. Only one of them gets a seed's packets.
+  # During a blue/green deploy, the two releases on a host share their port. Only one of them gets
+  # a seed's packets.
   @shared_port "Check whether nodes share the UDP port on a seed's host"
 
   @errors [
@@ -219,7 +220,8 @@ defmodule NativeGossip.Diagnosis.Advice do
   @rows Enum.concat([@errors, @host, @packets, @connection, @network, @config]) ++
           for({conditions, advice} <- @unknown_options, do: {:unknown_option, conditions, advice})
 
-  # Faults from Rust have the number of their error, which depends on the OS. Those from Erlang have its name.
+  # Faults from Rust have the number of their error, which depends on the OS. Those from Erlang
+  # have its name.
   @error_numbers [
     emfile: [linux: 24, darwin: 24, freebsd: 24],
     eacces: [nt: 10_013],

@@ -1,8 +1,8 @@
 defmodule NativeGossip.Diagnosis.Causes do
   @moduledoc false
-  # The one place for what is known about failing connections. A newer fact replaces the older one of its kind. Whether a
-  # peer has a problem at all, and since when, is the core's decision: readers ask only for facts of that age.
-  # While the application is stopped, nothing is known.
+  # The one place for what is known about failing connections. A newer fact replaces the older one
+  # of its kind. Whether a peer has a problem at all, and since when, is the core's decision:
+  # readers ask only for facts of that age. While the application is stopped, nothing is known.
 
   alias NativeGossip.Util.Clock
 
@@ -10,17 +10,21 @@ defmodule NativeGossip.Diagnosis.Causes do
   @max_facts 4_000
 
   @typedoc """
-    * `:attempt`: what Erlang said about the last attempt to connect (`t:attempt/0`); nil once the node connects
+    * `:attempt`: what Erlang said about the last attempt to connect (`t:attempt/0`); nil once the
+      node connects
     * `:ending`: the reason of the last :nodedown
     * `:global`: true if `global` logged that it disconnected the node
     * `:unreachable`, `:unstable`: the result of the last probe for that problem
   """
   @type kind :: :attempt | :ending | :global | :unreachable | :unstable
 
-  @typedoc "The code of a finding if Erlang has proved it, and Erlang's own words. Either may be nil."
+  @typedoc """
+  The code of a finding if Erlang has proved it, and Erlang's own words. Either may be nil.
+  """
   @type attempt :: {proven :: atom, said :: term}
 
-  # A failing peer is dialled at least every 35 s, so a fact that still holds is renewed within this time.
+  # A failing peer is dialled at least every 35 s, so a fact that still holds is renewed within
+  # this time.
   @default_age_ms 60_000
 
   @spec new() :: :ets.table()

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Diagnosis.Caveats do
   @moduledoc false
-  # Users follow advice node by node, in a cluster that runs. So a risky action comes with the safe way, or its cost.
+  # Users follow advice node by node, in a cluster that runs. So a risky action comes with the
+  # safe way, or its cost.
 
   @spec splits() :: String.t()
   def splits, do: "That change splits a running cluster if you make it node by node"
@@ -20,7 +21,10 @@ defmodule NativeGossip.Diagnosis.Caveats do
   @spec left_out() :: String.t()
   def left_out, do: "Only change the node that is left out"
 
-  @doc "Two clusters on one port may only be kept apart by a mismatch, so making their nodes agree would merge them."
+  @doc """
+  Two clusters on one port may only be kept apart by a mismatch, so making their nodes agree would
+  merge them.
+  """
   @spec keep_apart() :: String.t()
   def keep_apart,
     do:

@@ -97,7 +97,8 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
     end
   end
 
-  # The first warning may only be advice, such as a weak cookie, so the likeliest cause goes first.
+  # The first warning may only be advice, such as a weak cookie, so the likeliest cause goes
+  # first.
   defp causes(%{findings: findings}) do
     warnings = Enum.filter(findings, &(&1.level == :warning and &1.code != :start_held))
     Enum.uniq(Enum.take(StatusRules.likeliest_causes(findings), 1) ++ Enum.take(warnings, 1))

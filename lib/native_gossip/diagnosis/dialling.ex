@@ -10,10 +10,12 @@ defmodule NativeGossip.Diagnosis.Dialling do
   defstruct @enforce_keys ++ [heard: nil]
 
   @typedoc """
-    * `ours`, `domain`: the name of this node, and whether it is short or long. Both are nil if it has none
+    * `ours`, `domain`: the name of this node, and whether it is short or long. Both are nil if it
+      has none
     * `allowed`: the list of `:net_kernel.allow/1`
     * `epmd`: the module that finds nodes
-    * `heard`: the addresses and the port in the other node's heartbeats, if a doctor without a topology received them
+    * `heard`: the addresses and the port in the other node's heartbeats, if a doctor without a
+      topology received them
   """
   @type t :: %__MODULE__{
           ours: node | nil,
@@ -26,7 +28,10 @@ defmodule NativeGossip.Diagnosis.Dialling do
           heard: Native.place() | nil
         }
 
-  @doc "Before OTP 28, net_kernel resolves host names itself, and doesn't answer meanwhile. So this may time out."
+  @doc """
+  Before OTP 28, net_kernel resolves host names itself, and doesn't answer meanwhile. So this may
+  time out.
+  """
   @spec read(timeout, overrides :: keyword) :: {:ok, t} | {:error, term}
   def read(timeout, overrides) do
     Deadline.within(timeout, fn -> {:ok, struct(read(), overrides)} end)

@@ -17,7 +17,8 @@ defmodule NativeGossip.Diagnosis.EventRules do
   def level(:packets_refused, %{cause: :doctor}), do: :info
   def level(:packets_refused, %{cause: cause, alone: false}) when cause in @foreign, do: :info
 
-  # Another label is no surprise among projects without a secret. With one, this node may have been cut off from its cluster.
+  # Another label is no surprise among projects without a secret. With one, this node may have
+  # been cut off from its cluster.
   def level(:packets_refused, %{cause: :cluster, alone: true, heartbeat_form: form})
       when form != :plain do
     :warning

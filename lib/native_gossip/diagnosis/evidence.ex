@@ -1,7 +1,7 @@
 defmodule NativeGossip.Diagnosis.Evidence do
   @moduledoc false
-  # Adds the details of a failed attempt to its finding. A reader who knows the cluster may see a cause in them that no
-  # rule could.
+  # Adds the details of a failed attempt to its finding. A reader who knows the cluster may see a
+  # cause in them that no rule could.
 
   alias NativeGossip.Finding
   alias NativeGossip.Diagnosis.Template
@@ -51,8 +51,8 @@ defmodule NativeGossip.Diagnosis.Evidence do
   defp target(_facts), do: "{host}"
 
   @doc """
-  The name of the interface that the route to another host takes. Connecting a UDP socket makes the OS choose the route,
-  and sends nothing. The socket closes when the calling process ends.
+  The name of the interface that the route to another host takes. Connecting a UDP socket makes
+  the OS choose the route, and sends nothing. The socket closes when the calling process ends.
   """
   @spec route(:inet.ip_address()) :: String.t() | nil
   def route(address) do

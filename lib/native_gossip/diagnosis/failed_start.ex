@@ -1,7 +1,7 @@
 defmodule NativeGossip.Diagnosis.FailedStart do
   @moduledoc false
-  # Why a start fails for lack of nodes. No node will be left to ask for its status, so this takes the status's findings, and
-  # adds those that a running node would still wait with.
+  # Why a start fails for lack of nodes. No node will be left to ask for its status, so this takes
+  # the status's findings, and adds those that a running node would still wait with.
 
   alias NativeGossip.{Finding, Peer}
   alias NativeGossip.Diagnosis.{Caveats, EventRules, HeldStart, Prober, Snapshot, StatusRules}
@@ -18,7 +18,10 @@ defmodule NativeGossip.Diagnosis.FailedStart do
 
   @check_nodes "Check that the missing nodes run, then their logs and the firewalls"
 
-  @doc "Logs the likeliest cause, and what this node has heard. The search takes #{@limit_ms} ms at most."
+  @doc """
+  Logs the likeliest cause, and what this node has heard. The search takes #{@limit_ms} ms at
+  most.
+  """
   @spec log(topology :: atom, waited_ms :: non_neg_integer, HeldStart.awaited()) :: :ok
   def log(topology, waited_ms, awaited) do
     deadline = Clock.now() + @limit_ms
@@ -74,13 +77,15 @@ defmodule NativeGossip.Diagnosis.FailedStart do
       Enum.map(failed ++ pending, &{:seed_unresolved, Map.delete(&1, :expected)}) ++
         Enum.map(snapshot.early_faults, &{:fault_raised, &1})
 
-    # The status leaves out `:alone` beside any fault, but no other finding says that the seeds only lead here.
+    # The status leaves out `:alone` beside any fault, but no other finding says that the seeds
+    # only lead here.
     own? = snapshot.peers == [] and AloneCheck.own_seeds?(status)
     alone = if own?, do: StatusRules.add_alone([], status, snapshot.setup), else: []
     Enum.map(events, &EventRules.of_event(&1, snapshot.setup)) ++ alone
   end
 
-  # Behind a firewall that drops TCP, a dial and its probe take 14 s together. So one peer gets a quick probe now.
+  # Behind a firewall that drops TCP, a dial and its probe take 14 s together. So one peer gets a
+  # quick probe now.
   defp probe(entry, snapshot) do
     peer = Enum.find(snapshot.peers, &unexplained?/1)
 

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Diagnosis.Handshake do
   @moduledoc false
-  # The last step of a probe: Erlang's handshake, up to the other node's challenge. It is never answered, so the cookie
-  # plays no part.
+  # The last step of a probe: Erlang's handshake, up to the other node's challenge. It is never
+  # answered, so the cookie plays no part.
 
   import Bitwise
 
@@ -10,11 +10,13 @@ defmodule NativeGossip.Diagnosis.Handshake do
   alias NativeGossip.Topology.Distribution
   alias NativeGossip.Util.NodeName
 
-  # The probe needs a name of its own: given this node's name, the other node would end a connection that it has to this
-  # node. The other node makes an atom of the name, so it is the same for all probes.
+  # The probe needs a name of its own: given this node's name, the other node would end a
+  # connection that it has to this node. The other node makes an atom of the name, so it is the
+  # same for all probes.
   @name "native_gossip_probe"
 
-  # Flags of the distribution protocol. With `@digest_25`, a node says that it has all of `@flags_25`.
+  # Flags of the distribution protocol. With `@digest_25`, a node says that it has all of
+  # `@flags_25`.
   @published 0x1
   @digest_25 0x4000000
   @flags_25 0x1070F94
@@ -22,7 +24,8 @@ defmodule NativeGossip.Diagnosis.Handshake do
   # A challenge follows these statuses.
   @accepting ["sok", "sok_simultaneous"]
 
-  # These statuses refuse the probe's name. This node's name may still be accepted, so they aren't obstacles.
+  # These statuses refuse the probe's name. This node's name may still be accepted, so they aren't
+  # obstacles.
   @refusing ["snok", "snot_allowed", "salive"]
 
   @tls_alert <<21, 3>>
@@ -82,7 +85,8 @@ defmodule NativeGossip.Diagnosis.Handshake do
   # The first argument is the other node's answer, and the second is this node's transport.
   defp judge_status(:tls, :tcp), do: :tls_there
 
-  # Without this node's certificate, the probe would learn nothing from a TLS handshake, so it stops here.
+  # Without this node's certificate, the probe would learn nothing from a TLS handshake, so it
+  # stops here.
   defp judge_status(:tls, _transport), do: :ok
 
   defp judge_status({:ok, status}, :tls) when status in @accepting or status in @refusing do

@@ -1,7 +1,8 @@
 defmodule NativeGossip.Diagnosis.HeldStart do
   @moduledoc false
-  # The starts that the child `Await` is holding up. They belong to the node rather than to a topology, which may start
-  # later, restart meanwhile, or have another name. While the application is stopped, none is known.
+  # The starts that the child `Await` is holding up. They belong to the node rather than to a
+  # topology, which may start later, restart meanwhile, or have another name. While the
+  # application is stopped, none is known.
 
   alias NativeGossip.Finding
   alias NativeGossip.Output.Words

@@ -1,9 +1,10 @@
 defmodule NativeGossip.Diagnosis.MnesiaWatch do
   @moduledoc false
-  # Warns about connected nodes that are in the schema of this node's Mnesia, but don't run with it. Mnesia only dials when
-  # it starts, and doesn't say if that fails.
+  # Warns about connected nodes that are in the schema of this node's Mnesia, but don't run with
+  # it. Mnesia only dials when it starts, and doesn't say if that fails.
   #
-  # This only reads what the local Mnesia knows. `:mnesia.system_info(:running_db_nodes)` would call all other nodes.
+  # This only reads what the local Mnesia knows. `:mnesia.system_info(:running_db_nodes)` would
+  # call all other nodes.
 
   use GenServer
 
@@ -12,7 +13,8 @@ defmodule NativeGossip.Diagnosis.MnesiaWatch do
 
   @look_ms 5_000
 
-  # In a deploy, a node connects first and starts Mnesia later: after `Await`, and perhaps after migrations.
+  # In a deploy, a node connects first and starts Mnesia later: after `Await`, and perhaps after
+  # migrations.
   @grace_ms 40_000
 
   @typedoc "For each node that is apart, the number of looks in a row that found it so."

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Diagnosis.PortLookup do
   @moduledoc false
-  # The step of a probe that finds a node's port at its address. It speaks to epmd itself, to see how that fails.
+  # The step of a probe that finds a node's port at its address. It speaks to epmd itself, to see
+  # how that fails.
 
   alias NativeGossip.Diagnosis.{Dialling, Tcp}
   alias NativeGossip.Topology.Deadline
@@ -22,8 +23,8 @@ defmodule NativeGossip.Diagnosis.PortLookup do
 
   def run(%Dialling{epmd: module} = dialling, facts)
       when module in [:erl_epmd, NativeGossip.Epmd] do
-    # If this node has a fixed port, Erlang dials all nodes on it and asks no epmd. That port comes from -erl_epmd_port or,
-    # since OTP 27.2, from the configuration of kernel.
+    # If this node has a fixed port, Erlang dials all nodes on it and asks no epmd. That port
+    # comes from -erl_epmd_port or, since OTP 27.2, from the configuration of kernel.
     case :erl_epmd.listen_port_please(~c"#{facts.name}", ~c"#{facts.host}") do
       {:ok, 0} -> ask_epmd(%{facts | epmd_port: dialling.epmd_port})
       {:ok, port} -> {:ok, %{facts | port: port, fixed_port?: true}}

@@ -8,8 +8,8 @@ defmodule NativeGossip.Diagnosis.Prober do
   alias NativeGossip.Diagnosis.{Causes, Snapshot, StatusRules}
   alias NativeGossip.Topology.{Entry, Reporter, Throttle}
 
-  # A probe that finds no cause is repeated after this time. By then, the next attempt may have succeeded, or Erlang may
-  # have given its reason.
+  # A probe that finds no cause is repeated after this time. By then, the next attempt may have
+  # succeeded, or Erlang may have given its reason.
   @second_look_ms 5_000
 
   # The most nodes that `log` holds. When it is full, it starts over.
@@ -22,7 +22,9 @@ defmodule NativeGossip.Diagnosis.Prober do
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
-  @doc "Probes a peer. `problem` is what the core says about its connection, or nil if nothing is wrong."
+  @doc """
+  Probes a peer. `problem` is what the core says about its connection, or nil if nothing is wrong.
+  """
   @spec probe(Peer.t(), problem :: :unreachable | :unstable | nil, [Probe.option()]) ::
           Probe.Result.t()
   def probe(peer, problem, options \\ []) do
@@ -58,13 +60,15 @@ defmodule NativeGossip.Diagnosis.Prober do
     {:noreply, %{state | log: Map.put(log, node, history)}}
   end
 
-  # A probe only explains connections that Erlang makes, and a custom `connect` may use another transport. It doesn't if
-  # `Witness` has recorded a failed attempt: Erlang dialled the node, or `connect` crashed, which a probe reports too.
+  # A probe only explains connections that Erlang makes, and a custom `connect` may use another
+  # transport. It doesn't if `Witness` has recorded a failed attempt: Erlang dialled the node, or
+  # `connect` crashed, which a probe reports too.
   defp dialled_by_erlang?(entry, name) do
     Entry.uses_erlang?(entry) or Causes.get(name, :attempt) != nil
   end
 
-  # The peer may connect or restart during the probe, so its problem is looked up before and after.
+  # The peer may connect or restart during the probe, so its problem is looked up before and
+  # after.
   defp examine(entry, name, prober) do
     case Map.fetch(failing(entry), name) do
       {:ok, before} ->

@@ -8,7 +8,10 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   alias NativeGossip.Topology.{Directory, Entry, Event, Loop, NodeWatch, Setup}
   alias NativeGossip.Util.Address
 
-  @typedoc "`peers` is empty unless asked for. `early_faults` are those that the seeds have if they get no more time."
+  @typedoc """
+  `peers` is empty unless asked for. `early_faults` are those that the seeds have if they get no
+  more time.
+  """
   @type t :: %{
           status: Status.t(),
           setup: Setup.t(),
@@ -18,12 +21,15 @@ defmodule NativeGossip.Diagnosis.Snapshot do
           unconnected: non_neg_integer
         }
 
-  @typedoc "What the Rust loop says: its status, its peers, and the names of those that are connected as hidden nodes."
+  @typedoc """
+  What the Rust loop says: its status, its peers, and the names of those that are connected as
+  hidden nodes.
+  """
   @type reading :: %{wanted: wanted, status: map, peers: [map], hidden: [String.t()]}
 
   @typedoc """
-  With `:findings`, the status leaves out the repairs, for which `global` has to be asked. `:causes` adds the peers to that, and
-  `:peers` is everything.
+  With `:findings`, the status leaves out the repairs, for which `global` has to be asked.
+  `:causes` adds the peers to that, and `:peers` is everything.
   """
   @type wanted :: :findings | :causes | :status | :peers
 
@@ -46,8 +52,8 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     end
   end
 
-  # A name server may only give some of a name's records. So with a host name as a seed, a peer whose multicast never came
-  # only has to be heard while its address is among the seeds.
+  # A name server may only give some of a name's records. So with a host name as a seed, a peer
+  # whose multicast never came only has to be heard while its address is among the seeds.
   defp without_uncalled(problems, seeds) do
     name_resolved? = Enum.any?(seeds, &(is_binary(&1.host) and &1.addresses != []))
     called = Enum.flat_map(seeds, & &1.addresses)

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Diagnosis.StatusRules do
   @moduledoc false
-  # Turns the present state of a topology into findings, for the status, the doctor and the map. The core has decided
-  # which peers have a problem.
+  # Turns the present state of a topology into findings, for the status, the doctor and the map.
+  # The core has decided which peers have a problem.
 
   alias NativeGossip.{Finding, Otp, Probe, Status}
   alias NativeGossip.Diagnosis.{Causes, EventRules, Evidence, Table, Thresholds}
@@ -9,14 +9,18 @@ defmodule NativeGossip.Diagnosis.StatusRules do
   alias NativeGossip.Util.Address
 
   @typedoc """
-  What the core says is wrong with a peer. A problem of the connection also has the result of its last `probe`, or nil.
+  What the core says is wrong with a peer. A problem of the connection also has the result of its
+  last `probe`, or nil.
   """
   @type problem :: %{:problem => atom, :peer => map, optional(atom) => term}
 
   @typedoc "The problems of connections, `:unreachable` or `:unstable`, by the name of the peer."
   @type failing :: %{String.t() => problem}
 
-  @typedoc "What is known besides the status. `problems` are those of heartbeats, and `hidden` names hidden peers."
+  @typedoc """
+  What is known besides the status. `problems` are those of heartbeats, and `hidden` names hidden
+  peers.
+  """
   @type facts :: %{
           failing: failing,
           problems: [problem],
@@ -70,8 +74,9 @@ defmodule NativeGossip.Diagnosis.StatusRules do
     end
   end
 
-  # A *twin* is another node with this node's name. The core knows whether it is still there, so `of_twin/2` reports it and
-  # its refused packets are left out. They include `:replayed`, because its first heartbeat may look like a recording.
+  # A *twin* is another node with this node's name. The core knows whether it is still there, so
+  # `of_twin/2` reports it and its refused packets are left out. They include `:replayed`, because
+  # its first heartbeat may look like a recording.
   defp from_twin?(:twin, _last_refused), do: true
 
   defp from_twin?(:replayed, %{replayed: %{source: {host, _}}, twin: %{source: {host, _}}}) do
@@ -86,8 +91,9 @@ defmodule NativeGossip.Diagnosis.StatusRules do
     [Finding.new(:name_shared, [node: node], setup), Finding.new(:twin, twin, setup)]
   end
 
-  # `probe` is nil until a probe has looked for the cause. An unstable connection isn't reported before that: the core can't
-  # see who ends it, and it may only be `global` cutting a healthy one because of another pair.
+  # `probe` is nil until a probe has looked for the cause. An unstable connection isn't reported
+  # before that: the core can't see who ends it, and it may only be `global` cutting a healthy one
+  # because of another pair.
   defp of_connection(%{probe: nil, problem: :unstable}, %{probes?: true}), do: []
 
   defp of_connection(%{probe: nil, problem: :unstable, peer: %{name: name}}, facts) do
@@ -152,8 +158,9 @@ defmodule NativeGossip.Diagnosis.StatusRules do
   end
 
   @doc """
-  The findings that most likely explain why nodes are missing. If the first one names a node, it is enough. Otherwise it may
-  be about a stranger's packets, so this returns the first finding about the seeds and the first about anything else.
+  The findings that most likely explain why nodes are missing. If the first one names a node, it
+  is enough. Otherwise it may be about a stranger's packets, so this returns the first finding
+  about the seeds and the first about anything else.
   """
   @spec likeliest_causes([Finding.t()]) :: [Finding.t()]
   def likeliest_causes(findings) do

@@ -1,8 +1,8 @@
 defmodule NativeGossip.Diagnosis.Steps do
   @moduledoc false
-  # Takes the steps that Erlang takes to reach a node: its address, its port, and the start of the handshake.
-  # Each step returns `:ok` or its *obstacle*, which is the code of a finding, with the facts of the probe so far.
-  # A *walk* takes the steps in order, and stops at the first obstacle.
+  # Takes the steps that Erlang takes to reach a node: its address, its port, and the start of the
+  # handshake. Each step returns `:ok` or its *obstacle*, which is the code of a finding, with the
+  # facts of the probe so far. A *walk* takes the steps in order, and stops at the first obstacle.
 
   alias NativeGossip.Diagnosis.{Dialling, Evidence, Handshake, PortLookup}
   alias NativeGossip.Resolve.{Dialler, Route}
@@ -34,7 +34,8 @@ defmodule NativeGossip.Diagnosis.Steps do
   # The epmd module that is in use, if a topology has the option `resolve`.
   defp resolver(dialling), do: if(Directory.resolving() == [], do: nil, else: dialling.epmd)
 
-  # What the node's heartbeats say about its addresses and its port. A doctor outside a node has heard that itself.
+  # What the node's heartbeats say about its addresses and its port. A doctor outside a node has
+  # heard that itself.
   defp place(%Dialling{heard: %{} = place}, _target), do: place
 
   defp place(%Dialling{epmd: NativeGossip.Epmd}, target) do
@@ -100,12 +101,14 @@ defmodule NativeGossip.Diagnosis.Steps do
     end)
   end
 
-  # One candidate that works is enough. Otherwise, report the obstacle at the address that the heartbeats come from.
+  # One candidate that works is enough. Otherwise, report the obstacle at the address that the
+  # heartbeats come from.
   defp rank({:ok, _facts}), do: 0
   defp rank({_obstacle, %{address: address, heard_from: address}}), do: 1
   defp rank(_elsewhere), do: 2
 
-  # The heartbeats prove no address of the carrier's family, and the name didn't resolve at once. It may still, with more time.
+  # The heartbeats prove no address of the carrier's family, and the name didn't resolve at once.
+  # It may still, with more time.
   defp walk_without_candidates(node, dialling, facts, target, place) do
     case Deadline.within(facts.timeout_ms, fn -> :inet.getaddrs(target.host, target.family) end) do
       {:ok, addresses} -> walk_from_address(node, dialling, put_addresses(facts, addresses))

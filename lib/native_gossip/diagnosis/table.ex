@@ -1,8 +1,9 @@
 defmodule NativeGossip.Diagnosis.Table do
   @moduledoc false
-  # Every finding: its code, its level, what was seen, and what to do on a node that nothing is known about. `Template` fills
-  # in the names in braces. A row names a cause only if there is proof.
-  # Findings of one level are reported in this order, so that causes come before their effects.
+  # Every finding: its code, its level, what was seen, and what to do on a node that nothing is
+  # known about. `Template` fills in the names in braces. A row names a cause only if there is
+  # proof. Findings of one level are reported in this order, so that causes come before their
+  # effects.
 
   import NativeGossip.Diagnosis.Caveats
 
@@ -310,7 +311,9 @@ defmodule NativeGossip.Diagnosis.Table do
   @spec seen(code :: atom) :: String.t()
   def seen(code), do: elem(row(code), 2)
 
-  @doc "What to do in general, with names in braces. `Advice` knows better for some facts and setups."
+  @doc """
+  What to do in general, with names in braces. `Advice` knows better for some facts and setups.
+  """
   @spec fix(code :: atom) :: String.t()
   def fix(code), do: elem(row(code), 3)
 

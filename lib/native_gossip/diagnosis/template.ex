@@ -1,6 +1,7 @@
 defmodule NativeGossip.Diagnosis.Template do
   @moduledoc false
-  # Replaces each `{name}` in a finding's sentences with that fact, or that part of the setup. The name and the type of a fact decide its format.
+  # Replaces each `{name}` in a finding's sentences with that fact, or that part of the setup. The
+  # name and the type of a fact decide its format.
 
   alias NativeGossip.Output.Words
 

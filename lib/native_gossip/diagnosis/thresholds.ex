@@ -1,6 +1,7 @@
 defmodule NativeGossip.Diagnosis.Thresholds do
   @moduledoc false
-  # The core's thresholds (`Silence` and `Link`), for facts that it doesn't judge itself, such as those of other nodes.
+  # The core's thresholds (`Silence` and `Link`), for facts that it doesn't judge itself, such as
+  # those of other nodes.
 
   @silent_intervals 6
   @shortest_silence_ms 30_000

@@ -1,8 +1,8 @@
 defmodule NativeGossip.Diagnosis.Witness do
   @moduledoc false
-  # Passes what Erlang says about failing connections on to `Causes`. `:net_kernel.connect_node/1` only returns
-  # false, but the process that sets up the connection exits with the reason. Some reasons are also logged, even if it was
-  # the other node that tried to connect.
+  # Passes what Erlang says about failing connections on to `Causes`. `:net_kernel.connect_node/1`
+  # only returns false, but the process that sets up the connection exits with the reason. Some
+  # reasons are also logged, even if it was the other node that tried to connect.
 
   use GenServer
 
@@ -10,10 +10,12 @@ defmodule NativeGossip.Diagnosis.Witness do
   alias NativeGossip.Otp
   alias NativeGossip.Topology.Connector
 
-  # If two nodes dial each other, only one attempt gives the cause. So for this long, a vaguer reason doesn't replace it.
+  # If two nodes dial each other, only one attempt gives the cause. So for this long, a vaguer
+  # reason doesn't replace it.
   @crossing_ms 10_000
 
-  # In ms. The pauses between looks for the process that sets up a connection. It starts at once unless net_kernel is busy.
+  # In ms. The pauses between looks for the process that sets up a connection. It starts at once
+  # unless net_kernel is busy.
   @pauses [0, 0, 0, 0, 1, 1, 2, 3, 5, 8, 13, 21]
 
   @cookie {:cookie, "challenge reply rejected"}
@@ -22,8 +24,9 @@ defmodule NativeGossip.Diagnosis.Witness do
   def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
 
   @doc """
-  The two nodes whose lost connection made `global` disconnect us from `node`, or nil if there was no such loss lately.
-  The log line of `global` only names the node that it disconnects, so this reads its table of losses.
+  The two nodes whose lost connection made `global` disconnect us from `node`, or nil if there was
+  no such loss lately. The log line of `global` only names the node that it disconnects, so this
+  reads its table of losses.
   """
   @spec pair_apart(node, max_age_ms :: integer) :: [node] | nil
   def pair_apart(node, max_age_ms) do
@@ -76,7 +79,10 @@ defmodule NativeGossip.Diagnosis.Witness do
     Causes.put(node, :attempt, {:connect_crashed, reason})
   end
 
-  @doc "Call this just before connecting to a node. It starts a process that records the reason if the attempt fails."
+  @doc """
+  Call this just before connecting to a node. It starts a process that records the reason if the
+  attempt fails.
+  """
   @spec observe(node) :: observer :: pid
   def observe(node) do
     caller = self()
@@ -94,7 +100,8 @@ defmodule NativeGossip.Diagnosis.Witness do
   end
 
   defp await_setup(node, caller) do
-    # Only called to wait for net_kernel: it answers after the requests before this one, which soon include the attempt.
+    # Only called to wait for net_kernel: it answers after the requests before this one, which
+    # soon include the attempt.
     _ = :net_kernel.get_state()
 
     case Otp.owner(node) do
@@ -105,7 +112,8 @@ defmodule NativeGossip.Diagnosis.Witness do
 
   defp await_exit(setup, caller) do
     receive do
-      # Since OTP 28, the first process only looks up the address, and is killed. So look again for the next one.
+      # Since OTP 28, the first process only looks up the address, and is killed. So look again
+      # for the next one.
       {:DOWN, ^setup, _, _, reason} when reason in [:killed, :noproc] -> :not_yet
       {:DOWN, ^setup, _, _, reason} -> {:ended, reason}
       {:DOWN, ^caller, _, _, _} -> :caller_done
@@ -153,8 +161,8 @@ defmodule NativeGossip.Diagnosis.Witness do
     end
   end
 
-  # A reason may quote TLS options or a stack trace, and with them a password or the cookie. So only its atoms are kept,
-  # without the arguments of stack frames.
+  # A reason may quote TLS options or a stack trace, and with them a password or the cookie. So
+  # only its atoms are kept, without the arguments of stack frames.
   defp without_values(reason) when is_atom(reason), do: reason
   defp without_values(reason), do: reason |> atoms() |> Enum.take(8) |> Enum.join(" ")
 

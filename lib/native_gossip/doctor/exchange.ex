@@ -1,12 +1,13 @@
 defmodule NativeGossip.Doctor.Exchange do
   @moduledoc false
-  # The doctor's test packets. One doctor asks by multicast and by unicast, and another answers which of them arrived.
+  # The doctor's test packets. One doctor asks by multicast and by unicast, and another answers
+  # which of them arrived.
   #
-  # A packet is a heartbeat without a node, and has the length of a sealed one. So every strategy ignores it, including
-  # the stock one.
+  # A packet is a heartbeat without a node, and has the length of a sealed one. So every strategy
+  # ignores it, including the stock one.
   #
-  # An answer is no longer than its question, so it can't amplify an attack. It comes from the topology's port, so a
-  # firewall that lets the question out lets it in.
+  # An answer is no longer than its question, so it can't amplify an attack. It comes from the
+  # topology's port, so a firewall that lets the question out lets it in.
 
   alias NativeGossip.{Options, Status}
   alias NativeGossip.Doctor.TestSocket
@@ -41,7 +42,10 @@ defmodule NativeGossip.Doctor.Exchange do
           missing: non_neg_integer
         }
 
-  @doc "Sends a packet to the group with a TTL of 0, so that only this host gets it. A broadcast reaches the LAN."
+  @doc """
+  Sends a packet to the group with a TTL of 0, so that only this host gets it. A broadcast reaches
+  the LAN.
+  """
   @spec send_to_self(Options.t(), Status.membership()) :: :ok | {:unsent, term} | :untested
   def send_to_self(options, interface) do
     # Whether Windows returns such a packet is unknown, so silence would prove nothing there.
@@ -115,11 +119,13 @@ defmodule NativeGossip.Doctor.Exchange do
     %{result | arrived: unicast ++ multicast, received: length(rounds), missing: gaps(rounds)}
   end
 
-  # Every doctor in the group answers the multicast question, so that answer only counts from the right host.
+  # Every doctor in the group answers the multicast question, so that answer only counts from the
+  # right host.
   defp got_multicast?(%{kind: @got_group} = answer, address), do: answer.address == address
   defp got_multicast?(answer, _address), do: answer.kind == @got_both
 
-  # Questions before the other doctor started, or after it stopped, weren't lost. So only gaps between answers count.
+  # Questions before the other doctor started, or after it stopped, weren't lost. So only gaps
+  # between answers count.
   defp gaps([]), do: 0
   defp gaps(rounds), do: Enum.max(rounds) - Enum.min(rounds) + 1 - length(rounds)
 

@@ -58,7 +58,8 @@ defmodule NativeGossip.Doctor.Findings do
     )
   end
 
-  # A doctor outside a node also hears the node on its own host. If it hears no other, that node is alone.
+  # A doctor outside a node also hears the node on its own host. If it hears no other, that node
+  # is alone.
   defp alone?(%{status: %{node: nil}, nodes: [only]}), do: local?(only)
   defp alone?(%{nodes: peers}), do: peers == []
 
@@ -69,7 +70,8 @@ defmodule NativeGossip.Doctor.Findings do
     StatusRules.advice?(finding) or (not alone? and of_other_cluster?(finding))
   end
 
-  # The status lowers the level of refusals that it attributes to another cluster, so their level differs from the table's.
+  # The status lowers the level of refusals that it attributes to another cluster, so their level
+  # differs from the table's.
   defp of_other_cluster?(%{facts: %{cause: _refusal}} = finding) do
     finding.level != Table.level(finding.code)
   end
@@ -85,8 +87,8 @@ defmodule NativeGossip.Doctor.Findings do
 
   ## The topology's own findings
 
-  # The doctor's probes are newer than the topology's, and a node that isn't heard any more has stopped. So a finding about
-  # a connection only stays if its node is heard and wasn't probed.
+  # The doctor's probes are newer than the topology's, and a node that isn't heard any more has
+  # stopped. So a finding about a connection only stays if its node is heard and wasn't probed.
   defp of_status(facts) do
     unprobed =
       Enum.map(facts.nodes, & &1.name) -- Enum.map(facts.probes, &Atom.to_string(&1.node))
@@ -111,7 +113,8 @@ defmodule NativeGossip.Doctor.Findings do
     Enum.flat_map(needed_interfaces(facts), &of_interface(&1, target, hears_other_hosts?))
   end
 
-  # Like a node, the doctor ignores broken interfaces if another one works and `warn_interfaces` is off.
+  # Like a node, the doctor ignores broken interfaces if another one works and `warn_interfaces`
+  # is off.
   defp needed_interfaces(%{interfaces: interfaces, options: options}) do
     working = Enum.filter(interfaces, &(&1.echo in [:heard, :untested]))
     if working == [] or options.warn_interfaces, do: interfaces, else: working
@@ -122,7 +125,8 @@ defmodule NativeGossip.Doctor.Findings do
     [{:send_by, details}]
   end
 
-  # Not every system returns a broadcast to its sender, so a missing echo is harmless if other hosts are heard.
+  # Not every system returns a broadcast to its sender, so a missing echo is harmless if other
+  # hosts are heard.
   defp of_interface(%{echo: :unheard} = interface, {group, _port}, hears_other_hosts?) do
     # With `broadcast_only`, `Examination` gives the interface the target's address.
     broadcast? = interface.address == group
@@ -142,8 +146,8 @@ defmodule NativeGossip.Doctor.Findings do
 
   ## Names
 
-  # A node only warns about a shared name after a minute, which is longer than the doctor listens. So this looks at the
-  # peers instead of the status.
+  # A node only warns about a shared name after a minute, which is longer than the doctor listens.
+  # So this looks at the peers instead of the status.
   defp of_twins(facts) do
     for peer <- facts.nodes, peer.shared_ms != nil and peer.shared_ms <= 1_000 * facts.seconds do
       {:name_shared, node: peer.name}
@@ -170,8 +174,8 @@ defmodule NativeGossip.Doctor.Findings do
     |> Enum.flat_map(&StatusRules.of_probe(&1, facts.failing, facts.setup))
   end
 
-  # A VM without a name doesn't know the nodes' flags. They may all use TLS, or all run without epmd, so these causes prove
-  # nothing.
+  # A VM without a name doesn't know the nodes' flags. They may all use TLS, or all run without
+  # epmd, so these causes prove nothing.
   defp uncertain_causes(%{ours: nil} = facts) do
     if runs_without_epmd?(facts), do: [:tls_there, :epmd_refused], else: [:tls_there]
   end

@@ -1,7 +1,8 @@
 defmodule NativeGossip.Doctor.Listener do
   @moduledoc false
-  # How the doctor hears heartbeats: through the running topology, or else with a loop of its own. That loop has no name,
-  # so it hears like a node but sends nothing. It closes with the process that opened it.
+  # How the doctor hears heartbeats: through the running topology, or else with a loop of its own.
+  # That loop has no name, so it hears like a node but sends nothing. It closes with the process
+  # that opened it.
 
   alias NativeGossip.{Native, Status}
   alias NativeGossip.Diagnosis.Snapshot
@@ -46,7 +47,8 @@ defmodule NativeGossip.Doctor.Listener do
     }
   end
 
-  # Only one socket on a port gets a unicast packet. Bound to the group, the doctor takes none from this host's nodes.
+  # Only one socket on a port gets a unicast packet. Bound to the group, the doctor takes none
+  # from this host's nodes.
   defp bind_to_group(options) do
     unix? = match?({:unix, _name}, :os.type())
 
@@ -77,8 +79,8 @@ defmodule NativeGossip.Doctor.Listener do
   end
 
   @doc """
-  Tests whether a packet that is sent on an interface comes back. A running topology tests that with each heartbeat and
-  reports its own finding, so the result is then `:untested`.
+  Tests whether a packet that is sent on an interface comes back. A running topology tests that
+  with each heartbeat and reports its own finding, so the result is then `:untested`.
   """
   @spec echo(t, Status.membership()) :: echo
   def echo({:running, _entry}, _membership), do: :untested
@@ -102,7 +104,10 @@ defmodule NativeGossip.Doctor.Listener do
     end
   end
 
-  @doc "Where a node with `resolve` would dial a peer. A probe finds that out by itself if the topology runs."
+  @doc """
+  Where a node with `resolve` would dial a peer. A probe finds that out by itself if the topology
+  runs.
+  """
   @spec place(t, name :: String.t()) :: Native.place() | nil
   def place({:own, native, %Plan{options: %{resolve: true}}, _seeds}, name) do
     Native.place(native, name)

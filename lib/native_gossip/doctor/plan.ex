@@ -1,6 +1,7 @@
 defmodule NativeGossip.Doctor.Plan do
   @moduledoc false
-  # What the doctor is going to examine, and how: the options of `NativeGossip.Doctor.run/1`, applied to a topology.
+  # What the doctor is going to examine, and how: the options of `NativeGossip.Doctor.run/1`,
+  # applied to a topology.
 
   alias Cluster.Strategy.State
   alias NativeGossip.Options
@@ -22,7 +23,10 @@ defmodule NativeGossip.Doctor.Plan do
   ]
   defstruct @enforce_keys
 
-  @typedoc "`running` is set if the doctor can listen through that topology. `guessed?` means that it has no config at all."
+  @typedoc """
+  `running` is set if the doctor can listen through that topology. `guessed?` means that it has no
+  config at all.
+  """
   @type t :: %__MODULE__{
           topology: term,
           options: Options.t(),
@@ -80,7 +84,8 @@ defmodule NativeGossip.Doctor.Plan do
 
   defp running_with(%{entry: nil}, _options), do: nil
 
-  # With other options, the doctor would hear other nodes than the running topology does. It then needs a loop of its own.
+  # With other options, the doctor would hear other nodes than the running topology does. It then
+  # needs a loop of its own.
   defp running_with(topology, options) do
     if options == Options.validate!(topology.config, topology.name), do: topology.entry
   end

@@ -2,9 +2,10 @@ defmodule NativeGossip.Doctor.Report do
   @moduledoc """
   The result of `NativeGossip.Doctor.run/1`. IEx and `IO.puts/1` print it as text.
 
-    * `findings`: what keeps nodes from meeting, causes first. Each has the fields of `NativeGossip.Finding`, and the
-      deprecated `kind`, `cause`, `expected` and `remedy`.
-    * `notes`: findings about the configuration, and about other clusters on the network. They don't make the report fail.
+    * `findings`: what keeps nodes from meeting, causes first. Each has the fields of
+      `NativeGossip.Finding`, and the deprecated `kind`, `cause`, `expected` and `remedy`.
+    * `notes`: findings about the configuration, and about other clusters on the network. They
+      don't make the report fail.
     * `facts`: what the doctor observed, for debugging. The keys may change.
   """
 
@@ -30,7 +31,10 @@ defmodule NativeGossip.Doctor.Report do
     Text.text(LegacyResults.facts(report.facts), report.findings, notes(report), ansi?)
   end
 
-  @doc "Formats the report as one line of JSON, with the keys `ok`, `nodes_heard`, `findings`, `notes` and `facts`."
+  @doc """
+  Formats the report as one line of JSON, with the keys `ok`, `nodes_heard`, `findings`, `notes`
+  and `facts`.
+  """
   @spec json(t) :: String.t()
   def json(%__MODULE__{} = report) do
     Json.encode(%{

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Doctor.TestSocket do
   @moduledoc false
-  # A UDP socket for the doctor's test packets, set up like the topology's own. It closes with the calling process.
+  # A UDP socket for the doctor's test packets, set up like the topology's own. It closes with the
+  # calling process.
 
   alias NativeGossip.{Options, Status}
   alias NativeGossip.Util.{Address, Clock}
@@ -37,7 +38,8 @@ defmodule NativeGossip.Doctor.TestSocket do
     end
   end
 
-  # The same choice as `share_port` in socket.rs: macOS and the BSDs only share a port if all its sockets set this.
+  # The same choice as `share_port` in socket.rs: macOS and the BSDs only share a port if all its
+  # sockets set this.
   defp reuse_port(socket, {:unix, os}) when os not in [:linux, :sunos] do
     :socket.setopt(socket, {:socket, :reuseport}, true)
   end

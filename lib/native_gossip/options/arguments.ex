@@ -45,7 +45,9 @@ defmodule NativeGossip.Options.Arguments do
   defp shown(name, _value) when name in [:config, :child], do: "another term"
   defp shown(_name, value), do: Redacted.show(value)
 
-  @doc "Parses a command line. An unknown flag is reported before its value, which may be a secret."
+  @doc """
+  Parses a command line. An unknown flag is reported before its value, which may be a secret.
+  """
   @spec parse!([String.t()], switches :: keyword) :: keyword
   def parse!(arguments, switches) do
     case OptionParser.parse(arguments, strict: switches) do

@@ -7,8 +7,8 @@ defmodule NativeGossip.Options.Checks do
   alias NativeGossip.Output.Words
   alias NativeGossip.Util.Address
 
-  # In bytes. Anyone who records a heartbeat can test guesses offline, and there is no key stretching: a secret needs
-  # the 128 bits of 16 random bytes.
+  # In bytes. Anyone who records a heartbeat can test guesses offline, and there is no key
+  # stretching: a secret needs the 128 bits of 16 random bytes.
   @short_secret 16
 
   # Secrets from the documentation of libcluster, and from ours.
@@ -46,8 +46,9 @@ defmodule NativeGossip.Options.Checks do
 
   defp wrong_target(_options), do: []
 
-  # A topology has one socket, so all addresses must be of one family. A link-local address needs a zone, which a tuple
-  # can't hold. It is only valid in `multicast_if`, where it identifies an interface of this host without one.
+  # A topology has one socket, so all addresses must be of one family. A link-local address needs
+  # a zone, which a tuple can't hold. It is only valid in `multicast_if`, where it identifies an
+  # interface of this host without one.
   defp wrong_address({name, address}, group) do
     cond do
       Address.family(address) != Address.family(group) ->
@@ -97,7 +98,8 @@ defmodule NativeGossip.Options.Checks do
     |> Enum.map(&{:option_warning, &1})
   end
 
-  # An explicit `secret: nil` usually comes from System.get_env/1 and a variable that isn't set, so it gets a warning.
+  # An explicit `secret: nil` usually comes from System.get_env/1 and a variable that isn't set,
+  # so it gets a warning.
   defp secret_unset(options, config) do
     cond do
       Keyword.fetch(config, :secret) != {:ok, nil} ->
@@ -132,7 +134,10 @@ defmodule NativeGossip.Options.Checks do
     end
   end
 
-  @doc "Whether this is `$(command)`, a command in backticks or `$VARIABLE`, which an env file leaves as they are."
+  @doc """
+  Whether this is `$(command)`, a command in backticks or `$VARIABLE`, which an env file leaves as
+  they are.
+  """
   @spec unexpanded?(String.t()) :: boolean
   def unexpanded?(text), do: text =~ ~r/\A\s*["']?(\$\(.+\)|`.+`|\$\{.+\}|\$[A-Z_]+)["']?\s*\z/
 
@@ -155,7 +160,8 @@ defmodule NativeGossip.Options.Checks do
     end
   end
 
-  # Only Windows delivers multicast and broadcasts to a socket that is bound to an address of the host.
+  # Only Windows delivers multicast and broadcasts to a socket that is bound to an address of the
+  # host.
   defp bound_to_one_address(_options, {:win32, _name}), do: []
 
   defp bound_to_one_address(%{if_addr: bound, multicast_addr: group}, _unix) do
@@ -166,7 +172,8 @@ defmodule NativeGossip.Options.Checks do
     end
   end
 
-  # Pods on one host find each other by multicast, so nothing else would show that the other hosts are missing.
+  # Pods on one host find each other by multicast, so nothing else would show that the other hosts
+  # are missing.
   defp no_seeds(options) do
     in_pod? = System.get_env("KUBERNETES_SERVICE_HOST") != nil
 

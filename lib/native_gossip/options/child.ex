@@ -1,7 +1,7 @@
 defmodule NativeGossip.Options.Child do
   @moduledoc false
-  # Turns the options of the child `NativeGossip` into a topology of libcluster, without its strategy. The options aren't
-  # validated yet, so they may still be text.
+  # Turns the options of the child `NativeGossip` into a topology of libcluster, without its
+  # strategy. The options aren't validated yet, so they may still be text.
 
   alias NativeGossip.Options.{Arguments, Release, Schema}
   alias NativeGossip.Util.Address
@@ -48,8 +48,8 @@ defmodule NativeGossip.Options.Child do
     Keyword.merge(defaults, Keyword.drop(given, @ignored_without_secret))
   end
 
-  # Without a secret, only the option `cluster` keeps two projects on one machine apart. So it defaults to the name of the
-  # calling application.
+  # Without a secret, only the option `cluster` keeps two projects on one machine apart. So it
+  # defaults to the name of the calling application.
   defp default_label do
     case :application.get_application() do
       {:ok, application} -> [cluster: Atom.to_string(application)]
@@ -57,7 +57,8 @@ defmodule NativeGossip.Options.Child do
     end
   end
 
-  # This key isn't an option. `Options.Checks` reads it, and raises the finding `local_only` from an info to a warning.
+  # This key isn't an option. `Options.Checks` reads it, and raises the finding `local_only` from
+  # an info to a warning.
   defp warning_mark(given) do
     names_loopback? = Address.only_loopback?(List.wrap(Schema.peek(given, :multicast_if)))
 
@@ -95,8 +96,8 @@ defmodule NativeGossip.Options.Child do
   end
 
   defp multicast_defaults(given) do
-    # A group of its own keeps a cluster apart from others, and a TTL of 0 keeps it on its host. Broadcasts would defeat
-    # both, so the fallback stays off then.
+    # A group of its own keeps a cluster apart from others, and a TTL of 0 keeps it on its host.
+    # Broadcasts would defeat both, so the fallback stays off then.
     fallback? = given[:multicast_addr] == nil and Schema.peek(given, :multicast_ttl) != 0
     [multicast_if: :all, broadcast_fallback: fallback?, warn_interfaces: false]
   end

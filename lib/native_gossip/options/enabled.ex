@@ -5,7 +5,9 @@ defmodule NativeGossip.Options.Enabled do
   alias NativeGossip.Options.{Redacted, Type}
   alias NativeGossip.Output.Log
 
-  @doc "Like an option, the setting may be text. It is nil if it comes from a variable that isn't set."
+  @doc """
+  Like an option, the setting may be text. It is nil if it comes from a variable that isn't set.
+  """
   @spec enabled?(setting :: term) :: boolean
   def enabled?(setting \\ Application.get_env(:native_gossip, :enabled)) do
     case Type.clean({:one_of, [true, false]}, setting) do

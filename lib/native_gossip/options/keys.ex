@@ -1,13 +1,17 @@
 defmodule NativeGossip.Options.Keys do
   @moduledoc false
-  # Unknown and repeated keys. The stock strategy ignores them, so many configs have some, and most only get a warning.
+  # Unknown and repeated keys. The stock strategy ignores them, so many configs have some, and
+  # most only get a warning.
 
   # From 0 to 1: how similar a mistyped name must be to the option that is suggested.
   @similar 0.8
 
   @protective [:secret, :authentication, :allow, :cluster, :seal]
 
-  @doc "The first unknown key that was probably meant to protect the cluster, with the option that it resembles."
+  @doc """
+  The first unknown key that was probably meant to protect the cluster, with the option that it
+  resembles.
+  """
   @spec near_miss(keyword, known :: [atom]) :: {key :: atom, option :: atom} | nil
   def near_miss(config, known) do
     Enum.find(unknown(config, known), fn {_key, option} ->

@@ -2,9 +2,10 @@ defmodule NativeGossip.Options.Redacted do
   @moduledoc false
   # Keeps the secret out of error messages, and out of the child specs that supervisors store.
   #
-  # A supervisor shows its child specs in its state and in the error of a failed start. So the child
-  # `NativeGossip` wraps its options in this struct, which `inspect/1` doesn't open, and names this
-  # module as the one that starts it. A closure would hide them too, but a hot upgrade breaks it.
+  # A supervisor shows its child specs in its state and in the error of a failed start. So the
+  # child `NativeGossip` wraps its options in this struct, which `inspect/1` doesn't open, and
+  # names this module as the one that starts it. A closure would hide them too, but a hot upgrade
+  # breaks it.
   #
   # Child specs outlive an upgrade, so keep this module's name, its struct and `start_link/1`.
   # `NativeGossip.Upgrade` leaves it loaded after a downgrade to a version that lacks it.

@@ -4,8 +4,8 @@ defmodule NativeGossip.Options.Schema do
 
   alias NativeGossip.Options.Type
 
-  # Each heartbeat is sent to every seed: with 256 that is 100 packets a second from one node, and a whole cluster is
-  # meant to send 200.
+  # Each heartbeat is sent to every seed: with 256 that is 100 packets a second from one node, and
+  # a whole cluster is meant to send 200.
   @max_seeds 256
 
   @repairs [:global, :sockets, :address]
@@ -162,7 +162,10 @@ defmodule NativeGossip.Options.Schema do
   @spec max_seeds() :: 256
   def max_seeds, do: @max_seeds
 
-  @doc "Reads an option from a config that isn't validated yet. Text becomes the value that it stands for."
+  @doc """
+  Reads an option from a config that isn't validated yet. Text becomes the value that it stands
+  for.
+  """
   @spec peek(keyword, name :: atom) :: term
   def peek(config, name), do: Type.clean(@schema[name][:type], config[name])
 end

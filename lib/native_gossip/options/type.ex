@@ -41,10 +41,12 @@ defmodule NativeGossip.Options.Type do
   end
 
   @doc ~S"""
-  Turns text, as an environment variable has it, into the value that it stands for. Other terms stay as they are.
+  Turns text, as an environment variable has it, into the value that it stands for. Other terms
+  stay as they are.
 
-  Docker's `--env-file` keeps quotes, so they are removed. But all nodes must agree on a secret and a label, whatever their
-  version. So a secret keeps every byte, and a label only loses the whitespace at its ends.
+  Docker's `--env-file` keeps quotes, so they are removed. But all nodes must agree on a secret
+  and a label, whatever their version. So a secret keeps every byte, and a label only loses the
+  whitespace at its ends.
 
       iex> NativeGossip.Options.Type.clean({:list, :interface, 8}, "eth0, all\n")
       ["eth0", :all]
@@ -123,7 +125,8 @@ defmodule NativeGossip.Options.Type do
   defp from_text(_type, text), do: text
 
   @doc """
-  Parses a value. An error has the part that is wrong: the value, or an element of it if it is a list.
+  Parses a value. An error has the part that is wrong: the value, or an element of it if it is a
+  list.
 
       iex> NativeGossip.Options.Type.parse({:list, :label, 8}, "blue")
       {:ok, ["blue"]}
@@ -172,7 +175,8 @@ defmodule NativeGossip.Options.Type do
     check(given, text?(given) and given =~ ~r/\A([^@\s]+@[^@\s]+|[^@\s]*[*?][^@\s]*)\z/u)
   end
 
-  # White space at the ends is part of a secret, as with the stock strategy. Anyone can guess a blank one.
+  # White space at the ends is part of a secret, as with the stock strategy. Anyone can guess a
+  # blank one.
   def parse(:secret, given), do: check(given, is_binary(given) and String.trim(given) != "")
 
   def parse(:seed, given) do
@@ -199,7 +203,8 @@ defmodule NativeGossip.Options.Type do
     end
   end
 
-  # Repeated secrets stay, because `NativeGossip.readiness/1` has a count for each one that was given.
+  # Repeated secrets stay, because `NativeGossip.readiness/1` has a count for each one that was
+  # given.
   defp without_repeats(:secret, secrets), do: secrets
   defp without_repeats(_type, values), do: Enum.uniq(values)
 
@@ -234,7 +239,8 @@ defmodule NativeGossip.Options.Type do
   # Text that has only digits and dots is a mistyped address.
   defp host_name?(text), do: text =~ ~r/\A(?![\d.]+\z)[0-9A-Za-z._-]+\z/
 
-  # Names such as "eth0.100", "eth0:1" and "Ethernet 2", but no mistyped addresses: "10.0.0.300", "fe80::x".
+  # Names such as "eth0.100", "eth0:1" and "Ethernet 2", but no mistyped addresses: "10.0.0.300",
+  # "fe80::x".
   defp interface_name?(given) do
     text?(given) and given =~ ~r/\A(?!\d*\.|[[:xdigit:]]+:)[^:\/\p{Cc}]+(:[^:\/\p{Cc}]+)?\z/u
   end

@@ -1,14 +1,15 @@
 defmodule NativeGossip.Otp.Global do
   @moduledoc false
-  # The part of `Otp` that is about `global`. Other nodes needn't have this library. Questions to them have no timeout, and
-  # are only asked over a connection that exists.
+  # The part of `Otp` that is about `global`. Other nodes needn't have this library. Questions to
+  # them have no timeout, and are only asked over a connection that exists.
 
   import NativeGossip.Otp, only: [or_else: 2]
 
   @typedoc """
   What one node's `global` is doing.
 
-    * `exchanges`: the nodes with which it has exchanged names (`:done`), or is doing that, however slowly (`:working`)
+    * `exchanges`: the nodes with which it has exchanged names (`:done`), or is doing that,
+      however slowly (`:working`)
     * `connections`: its ID for the connection to each node
     * `locker`: the process that takes the lock for its exchanges
     * `counts`: how many names it has of each owner that was asked for
@@ -22,30 +23,36 @@ defmodule NativeGossip.Otp.Global do
 
   @type registration :: {name :: term, pid}
 
-  @typedoc "A locker's share in the lock for an exchange. Each time that it takes the lock, it gets a new `monitor`."
+  @typedoc """
+  A locker's share in the lock for an exchange. Each time that it takes the lock, it gets a new
+  `monitor`.
+  """
   @type hold :: %{locker: pid, monitor: reference}
 
   @server :global_name_server
 
-  # `global` forgets a lost connection when a timer of this length runs out. So the time left on it gives the loss's age.
+  # `global` forgets a lost connection when a timer of this length runs out. So the time left on
+  # it gives the loss's age.
   @loss_kept_ms 3_600_000
 
-  # In ms. `global` blocks while it sends to a full connection, so a question to it needs a short timeout.
+  # In ms. `global` blocks while it sends to a full connection, so a question to it needs a short
+  # timeout.
   @timeout 500
 
   # The version of `global`'s protocol that this module was written for.
   @protocol 8
 
   @doc """
-  Whether `global` counts this node as part of the cluster. If a dial to it fails, `global` cuts other connections.
-  Returns false if `global` is blocked or far behind.
+  Whether `global` counts this node as part of the cluster. If a dial to it fails, `global` cuts
+  other connections. Returns false if `global` is blocked or far behind.
   """
   @spec expects?(node) :: boolean
   def expects?(node) do
     or_else(false, fn ->
       request = :gen_server.send_request(@server, :get_known)
 
-      # A dial must not wait for `global`'s turn. Asking a process for its status gives it one at the caller's priority.
+      # A dial must not wait for `global`'s turn. Asking a process for its status gives it one at
+      # the caller's priority.
       _status = Process.info(Process.whereis(@server), :status)
 
       {:reply, known} = :gen_server.receive_response(request, @timeout)
@@ -65,8 +72,9 @@ defmodule NativeGossip.Otp.Global do
   end
 
   @doc """
-  Whether a node's `global` is meant to exchange names with all nodes, which it isn't with `connect_all false` or global groups.
-  This only uses documented settings. It is true if the node doesn't say.
+  Whether a node's `global` is meant to exchange names with all nodes, which it isn't with
+  `connect_all false` or global groups. This only uses documented settings. It is true if the node
+  doesn't say.
   """
   @spec takes_part?(node) :: boolean
   def takes_part?(node) do
@@ -85,7 +93,10 @@ defmodule NativeGossip.Otp.Global do
     end)
   end
 
-  @doc "The view of a node's `global`. It is nil if that doesn't take part, or if its OTP release keeps its state differently."
+  @doc """
+  The view of a node's `global`. It is nil if that doesn't take part, or if its OTP release keeps
+  its state differently.
+  """
   @spec view(node, owners :: [node]) :: view | nil
   def view(node, owners \\ []) do
     questions = [protocol(), {:global_group, :group_configured, []}, {:global, :info, []}]
@@ -108,7 +119,10 @@ defmodule NativeGossip.Otp.Global do
     end)
   end
 
-  @doc "The names that a node has for processes on the `owners`, once its `global` has read the messages that wait for it."
+  @doc """
+  The names that a node has for processes on the `owners`, once its `global` has read the messages
+  that wait for it.
+  """
   @spec names(node, owners :: [node]) :: MapSet.t(registration)
   def names(node, owners) do
     spec = Enum.flat_map(owners, &match(&1, {{:"$1", :"$2"}}))
@@ -150,7 +164,10 @@ defmodule NativeGossip.Otp.Global do
     end)
   end
 
-  @doc "The lock that these two lockers take on all nodes for their exchange. Several processes can hold it at once."
+  @doc """
+  The lock that these two lockers take on all nodes for their exchange. Several processes can hold
+  it at once.
+  """
   @spec exchange_lock(pid, pid) :: {:global, [pid]}
   def exchange_lock(here, there), do: {:global, Enum.sort([here, there])}
 
@@ -175,7 +192,10 @@ defmodule NativeGossip.Otp.Global do
     end)
   end
 
-  @doc "Ends a hold, as the loss of its locker's node would. `global` ignores this if the hold has ended."
+  @doc """
+  Ends a hold, as the loss of its locker's node would. `global` ignores this if the hold has
+  ended.
+  """
   @spec release(hold) :: :ok
   def release(hold) do
     send(@server, {:DOWN, hold.monitor, :process, hold.locker, :noconnection})
@@ -183,14 +203,14 @@ defmodule NativeGossip.Otp.Global do
   end
 
   @doc """
-  Makes `global` on this node and on a peer forget each other, and exchange their names again. These are the messages with
-  which `global_group` takes a connected node out and back in. `global` ignores them unless they have its ID for the
-  connection.
+  Makes `global` on this node and on a peer forget each other, and exchange their names again.
+  These are the messages with which `global_group` takes a connected node out and back in.
+  `global` ignores them unless they have its ID for the connection.
   """
   @spec restart_exchange(peer :: node, id_here :: integer | nil, id_there :: integer | nil) :: :ok
   def restart_exchange(peer, id_here, id_there) do
-    # Each end has to forget the other before that one starts again, which the order of these messages ensures. After a
-    # failed dial, `global` has forgotten the ID too.
+    # Each end has to forget the other before that one starts again, which the order of these
+    # messages ensures. After a failed dial, `global` has forgotten the ID too.
     restart = fn ->
       for change <- [:group_nodedown, :group_nodeup] do
         message = {change, node(), id_there || :not_connected}
@@ -208,7 +228,8 @@ defmodule NativeGossip.Otp.Global do
 
   defp protocol, do: {:gen_server, :call, [@server, :get_protocol_version, :infinity]}
 
-  # Makes several calls on a node, in one round trip. Unlike a message, the answer of `:erpc` never makes that node dial.
+  # Makes several calls on a node, in one round trip. Unlike a message, the answer of `:erpc`
+  # never makes that node dial.
   defp ask(node, calls) do
     functions =
       for {module, name, list} <- calls, do: Function.capture(module, name, length(list))

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Output.Html do
   @moduledoc false
-  # Builds HTML and SVG. Names come from the network, so everything that isn't an element is escaped.
+  # Builds HTML and SVG. Names come from the network, so everything that isn't an element is
+  # escaped.
 
   alias NativeGossip.Output.Words
 

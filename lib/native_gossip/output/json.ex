@@ -13,13 +13,16 @@ defmodule NativeGossip.Output.Json do
   @spec encode(term) :: String.t()
   def encode(term), do: term |> plain() |> to_iodata() |> IO.iodata_to_binary()
 
-  @doc "Prepares a term for any encoder: structs become maps, addresses strings, and other tuples lists."
+  @doc """
+  Prepares a term for any encoder: structs become maps, addresses strings, and other tuples lists.
+  """
   @spec plain(term) :: term
   def plain(%_{} = struct), do: struct |> Map.from_struct() |> plain()
   def plain(%{} = map), do: Map.new(map, fn {key, value} -> {key, plain(value)} end)
   def plain(list) when is_list(list), do: Enum.map(list, &plain/1)
 
-  # The field `wanted` of a fault: an entry of `multicast_if`, which names an interface or gives its address.
+  # The field `wanted` of a fault: an entry of `multicast_if`, which names an interface or gives
+  # its address.
   def plain({by, interface}) when by in [:name, :address], do: plain(interface)
 
   def plain({ip, port}) when is_tuple(ip) and is_integer(port), do: Words.address({ip, port})

@@ -1,7 +1,8 @@
 defmodule NativeGossip.Output.LegacyResults do
   @moduledoc false
-  # During a rolling upgrade, one node prints the results of another. This fills in the fields that earlier versions lack. If
-  # a default would be a claim about that node, the field is `:unknown`, which prints nothing.
+  # During a rolling upgrade, one node prints the results of another. This fills in the fields
+  # that earlier versions lack. If a default would be a claim about that node, the field is
+  # `:unknown`, which prints nothing.
 
   # The maps have the shapes of all versions, which the specs would otherwise have to list.
   @dialyzer :no_underspecs
@@ -22,7 +23,10 @@ defmodule NativeGossip.Output.LegacyResults do
     Map.merge(@status, %{status | memberships: memberships})
   end
 
-  @doc "The facts of a doctor's report. The first version had no status, and other details about nodes and tests."
+  @doc """
+  The facts of a doctor's report. The first version had no status, and other details about nodes
+  and tests.
+  """
   @spec facts(map) :: map
   def facts(%{status: status} = facts), do: %{facts | status: status(status)}
 

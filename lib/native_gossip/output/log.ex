@@ -1,6 +1,7 @@
 defmodule NativeGossip.Output.Log do
   @moduledoc false
-  # Writes the log. Problems are findings, which have their own sentences. This module has those of all other events.
+  # Writes the log. Problems are findings, which have their own sentences. This module has those
+  # of all other events.
 
   import NativeGossip.Output.Words
 
@@ -33,7 +34,10 @@ defmodule NativeGossip.Output.Log do
     "cleared: [#{code}] #{problem}"
   end
 
-  @doc "The sentence of an event that isn't a problem. Heartbeats and new connections use the stock strategy's words."
+  @doc """
+  The sentence of an event that isn't a problem. Heartbeats and new connections use the stock
+  strategy's words.
+  """
   @spec news(name :: atom, fields :: map) :: String.t()
   def news(:heartbeat_sent, _fields), do: "heartbeat"
 

@@ -6,7 +6,10 @@ defmodule NativeGossip.Output.Seeds do
 
   @listed 5
 
-  @doc "A node without a name, such as the doctor's own, sends nothing to its seeds, so it can't expect to hear them."
+  @doc """
+  A node without a name, such as the doctor's own, sends nothing to its seeds, so it can't expect
+  to hear them.
+  """
   @spec lines(status :: map) :: [String.t()]
   def lines(%{seeds: :unknown}), do: []
   def lines(%{seeds: []}), do: ["none"]

@@ -95,7 +95,8 @@ defmodule NativeGossip.Output.Words do
   end
 
   @doc ~S"""
-  Escapes control characters, so that text from the network can't forge log lines or control a terminal.
+  Escapes control characters, so that text from the network can't forge log lines or control a
+  terminal.
 
       iex> NativeGossip.Output.Words.printable("b\e[31m@h\u202E")
       "b\\x{1B}[31m@h\\x{202E}"
@@ -109,7 +110,8 @@ defmodule NativeGossip.Output.Words do
     end
   end
 
-  # A fast path without a regex. Since OTP 28 a regex is compiled at each use, and a large map has 100,000 names.
+  # A fast path without a regex. Since OTP 28 a regex is compiled at each use, and a large map has
+  # 100,000 names.
   defp ascii?(<<byte, rest::binary>>) when byte in ?\s..?~, do: ascii?(rest)
   defp ascii?(rest), do: rest == ""
 

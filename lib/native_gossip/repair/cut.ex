@@ -1,13 +1,15 @@
 defmodule NativeGossip.Repair.Cut do
   @moduledoc false
-  # A *cut* ends a dead connection that Erlang still lists. It calls the topology's `disconnect`, which may refuse.
+  # A *cut* ends a dead connection that Erlang still lists. It calls the topology's `disconnect`,
+  # which may refuse.
 
   alias NativeGossip.Otp
   alias NativeGossip.Topology.{Connector, Distribution, Entry, LogFilter}
 
   @type reason :: :down_after | :new_address
 
-  # A custom `disconnect` may return before the connection ends. So for this long, a :nodedown still gets the cut's reason.
+  # A custom `disconnect` may return before the connection ends. So for this long, a :nodedown
+  # still gets the cut's reason.
   @reason_ms 1_000
 
   @poll_ms 5
@@ -15,8 +17,9 @@ defmodule NativeGossip.Repair.Cut do
   @doc """
   Cuts the connection after a delay, in a process of its own.
 
-  The strategy gets `{:cutting, node, reason}` at once, and `{:cut_expired, node}` a second after the cut, whether or not
-  the connection has ended. If a :nodedown arrives between the two, the strategy reports it with this reason.
+  The strategy gets `{:cutting, node, reason}` at once, and `{:cut_expired, node}` a second after
+  the cut, whether or not the connection has ended. If a :nodedown arrives between the two, the
+  strategy reports it with this reason.
   """
   @spec start(Entry.t(), node, reason, delay_ms :: non_neg_integer) :: pid
   def start(entry, node, reason, delay_ms) do
@@ -28,7 +31,8 @@ defmodule NativeGossip.Repair.Cut do
   defp run(entry, node, sender, delay_ms) do
     Process.sleep(delay_ms)
 
-    # The peer may have connected again meanwhile. That connection has another sender, and must stay.
+    # The peer may have connected again meanwhile. That connection has another sender, and must
+    # stay.
     if sender != nil and Distribution.senders()[node] == sender do
       socket = Otp.socket(sender)
       _ = Process.spawn(fn -> clear_away(node, sender, socket, @reason_ms) end, priority: :high)
@@ -38,8 +42,9 @@ defmodule NativeGossip.Repair.Cut do
     Process.send_after(entry.strategy, {:cut_expired, node}, @reason_ms)
   end
 
-  # Nothing must wait for the socket of a connection that was cut. With TLS, net_kernel blocks until the sender exits, and
-  # the VM can't stop while a socket still has data. If `disconnect` refuses, this changes nothing.
+  # Nothing must wait for the socket of a connection that was cut. With TLS, net_kernel blocks
+  # until the sender exits, and the VM can't stop while a socket still has data. If `disconnect`
+  # refuses, this changes nothing.
   defp clear_away(node, sender, socket, ms_left) do
     cond do
       Distribution.senders()[node] != sender ->

@@ -1,15 +1,17 @@
 defmodule NativeGossip.Repair.ExchangeWatcher do
   @moduledoc false
-  # A process that watches the exchange of names with one peer, repairs it if it stalls, and ends when it is done.
+  # A process that watches the exchange of names with one peer, repairs it if it stalls, and ends
+  # when it is done.
   #
-  # A packet makes a closed socket drop its last messages. So a healthy peer is asked once at most, and the next question
-  # always waits for the last answer.
+  # A packet makes a closed socket drop its last messages. So a healthy peer is asked once at
+  # most, and the next question always waits for the last answer.
 
   alias NativeGossip.Otp.Global
   alias NativeGossip.Repair.NameExchange
   alias NativeGossip.Topology.Reporter
 
-  # While this end is working, the exchange may only be slow. So the peer is only asked at every fifth look.
+  # While this end is working, the exchange may only be slow. So the peer is only asked at every
+  # fifth look.
   @slow_looks 5
 
   # Each repair drops the pair's locks and is logged. If this many don't help, more won't.
@@ -20,8 +22,8 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   defstruct @enforce_keys ++ [guarded?: false, looks: 0, stall: nil, same: 0, repairs: 0]
 
   @doc """
-  The caller gets `{ExchangeWatcher, pid, peer, :unfinished}` after each look that finds the exchange unfinished, and the same with
-  `:done` at the end.
+  The caller gets `{ExchangeWatcher, pid, peer, :unfinished}` after each look that finds the
+  exchange unfinished, and the same with `:done` at the end.
   """
   @spec start_link(peer :: node) :: pid
   def start_link(peer) do
@@ -77,7 +79,8 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
        when rem(looks, @slow_looks) != 0,
        do: :working
 
-  # A guarded peer reads its own state. That leaves whether it exchanges names at all, and whether it has this node's.
+  # A guarded peer reads its own state. That leaves whether it exchanges names at all, and whether
+  # it has this node's.
   defp progress(%{guarded?: true, stall: nil} = pair, %{state: :working}) do
     if Global.takes_part?(pair.peer), do: :working, else: :done
   end
@@ -110,7 +113,8 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
     end
   end
 
-  # Both ends may notice a stall, and older versions take no lock to repair it. So the one with the greater name waits longer.
+  # Both ends may notice a stall, and older versions take no lock to repair it. So the one with
+  # the greater name waits longer.
   defp due?(pair) do
     pair.repairs < @max_repairs and pair.same >= if(node() < pair.peer, do: 2, else: 4)
   end

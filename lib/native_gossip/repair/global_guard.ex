@@ -1,12 +1,15 @@
 defmodule NativeGossip.Repair.GlobalGuard do
   @moduledoc false
-  # `global` can lose track of a connected node, if one of its own dials fails just as the other node's succeeds, or if a
-  # third node introduces the two just after they lost each other. Nothing in Erlang retries, so one lacks the other's names
-  # for good. This process gives each new connection an `ExchangeWatcher` that repairs that, and warns about those that stay unfinished.
-  # It also looks for a `LeakedLock`. There is one guard in each VM, and it only acts while a topology wants the repair `:global`.
+  # `global` can lose track of a connected node, if one of its own dials fails just as the other
+  # node's succeeds, or if a third node introduces the two just after they lost each other.
+  # Nothing in Erlang retries, so one lacks the other's names for good. This process gives each
+  # new connection an `ExchangeWatcher` that repairs that, and warns about those that stay
+  # unfinished. It also looks for a `LeakedLock`. There is one guard in each VM, and it only acts
+  # while a topology wants the repair `:global`.
   #
-  # A *look* reads `global`'s state once for all pairs. If an exchange has advanced since the last look, `global` is at work,
-  # however slowly. Questions would only slow it further, so the pairs and the stuck checks wait until it stands still.
+  # A *look* reads `global`'s state once for all pairs. If an exchange has advanced since the last
+  # look, `global` is at work, however slowly. Questions would only slow it further, so the pairs
+  # and the stuck checks wait until it stands still.
 
   use GenServer
 
@@ -17,19 +20,21 @@ defmodule NativeGossip.Repair.GlobalGuard do
   # Nodes of all versions send to this name.
   @name NativeGossip.Topology.GlobalGuard
 
-  # After any connection has begun or ended, `global` may forget another node. So the guard stays *alert* for this many
-  # looks. Afterwards, it only looks for as long as it has pairs.
+  # After any connection has begun or ended, `global` may forget another node. So the guard stays
+  # *alert* for this many looks. Afterwards, it only looks for as long as it has pairs.
   @looks 15
   @look_ms 2_000
   @answer_ms 1_000
 
-  # Once a pair is overdue, stuck checks look for the node that it waits for. Two in a row must agree, which takes 20 s.
+  # Once a pair is overdue, stuck checks look for the node that it waits for. Two in a row must
+  # agree, which takes 20 s.
   @overdue_ms 12_000
   @stuck_check_ms 6_000
 
-  # A connected node is in `pairs` while it is watched, and then in `done`. `unfinished` has the time at which its `ExchangeWatcher`
-  # first said so. `suspected` has the warnings that the last stuck check suggested, and is nil if none is scheduled.
-  # `seen` is the result of the last look, and `still?` says whether no exchange had advanced. `holds` is for `LeakedLock`.
+  # A connected node is in `pairs` while it is watched, and then in `done`. `unfinished` has the
+  # time at which its `ExchangeWatcher` first said so. `suspected` has the warnings that the last
+  # stuck check suggested, and is nil if none is scheduled. `seen` is the result of the last look,
+  # and `still?` says whether no exchange had advanced. `holds` is for `LeakedLock`.
   defstruct looks_left: 0,
             look_scheduled?: false,
             seen: %{},
@@ -46,7 +51,10 @@ defmodule NativeGossip.Repair.GlobalGuard do
   @spec start_link() :: GenServer.on_start()
   def start_link, do: GenServer.start_link(__MODULE__, [], name: @name)
 
-  @doc "Makes the guard watch the connections that this node already has, if the new topology wants that."
+  @doc """
+  Makes the guard watch the connections that this node already has, if the new topology wants
+  that.
+  """
   @spec topology_started() :: :ok
   def topology_started, do: GenServer.cast(@name, :wake)
 
@@ -128,7 +136,8 @@ defmodule NativeGossip.Repair.GlobalGuard do
     end
   end
 
-  # Only connections that both looks have seen count. Nodes may come and go all day, which is no progress for the others.
+  # Only connections that both looks have seen count. Nodes may come and go all day, which is no
+  # progress for the others.
   defp compare(%{seen: earlier} = state, sides) do
     lasting = Map.filter(sides, fn {peer, side} -> same_connection?(earlier[peer], side) end)
 
@@ -142,7 +151,8 @@ defmodule NativeGossip.Repair.GlobalGuard do
   defp same_connection?(earlier, side), do: earlier != nil and earlier.id == side.id
 
   defp look_closer(state, sides) do
-    # A peer that exchanges no names stays forgotten, so only an alert guard gives it another pair.
+    # A peer that exchanges no names stays forgotten, so only an alert guard gives it another
+    # pair.
     state = if alert?(state), do: watch_forgotten(state, sides), else: state
     for {peer, side} <- sides, pair = state.pairs[peer], do: ExchangeWatcher.look(pair, side)
     %{state | holds: LeakedLock.look(state.holds)}

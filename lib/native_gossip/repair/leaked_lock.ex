@@ -1,15 +1,17 @@
 defmodule NativeGossip.Repair.LeakedLock do
   @moduledoc false
-  # Each node's `global` has a *locker*, which takes a lock on all nodes for an exchange of names, and releases it on those
-  # that it knows by then. If it has lost a node in between and that one is back, the lock stays there. No node can then
-  # register a name or join.
+  # Each node's `global` has a *locker*, which takes a lock on all nodes for an exchange of names,
+  # and releases it on those that it knows by then. If it has lost a node in between and that one
+  # is back, the lock stays there. No node can then register a name or join.
   #
-  # A locker only needs the lock during an exchange. So if it is idle and still has one here, that has leaked.
+  # A locker only needs the lock during an exchange. So if it is idle and still has one here, that
+  # has leaked.
 
   alias NativeGossip.Otp.Global
   alias NativeGossip.Topology.{Deadline, Reporter}
 
-  # An exchange may only be slow, and all nodes see its lock. So a locker is only asked at every third look.
+  # An exchange may only be slow, and all nodes see its lock. So a locker is only asked at every
+  # third look.
   @slow_looks 3
   @answer_ms 1_000
 

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Repair.Limits do
   @moduledoc false
-  # Which repairs don't run in this VM, and why. A *limit* keeps a repair that is wanted from running, wholly or in part.
+  # Which repairs don't run in this VM, and why. A *limit* keeps a repair that is wanted from
+  # running, wholly or in part.
 
   alias NativeGossip.Options.Schema
   alias NativeGossip.Otp.Global

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Repair.Liveness do
   @moduledoc false
-  # Judges a connection for the option `down_after`, from two samples of it. `Watchdog` takes them.
+  # Judges a connection for the option `down_after`, from two samples of it. `Watchdog` takes
+  # them.
 
   @enforce_keys [:owner, :received, :sent, :queued, :heard_ms]
   defstruct @enforce_keys
@@ -9,7 +10,8 @@ defmodule NativeGossip.Repair.Liveness do
     * `owner`: the process that runs the connection. A new connection has another one
     * `received`: packets so far
     * `sent`, `queued`: the bytes that the OS has taken so far, and those that wait for it
-    * `heard_ms`: the time since the last heartbeat, or nil if that didn't come from the connection's address
+    * `heard_ms`: the time since the last heartbeat, or nil if that didn't come from the
+      connection's address
   """
   @type t :: %__MODULE__{
           owner: pid,
@@ -19,14 +21,17 @@ defmodule NativeGossip.Repair.Liveness do
           heard_ms: non_neg_integer | nil
         }
 
-  @doc "For how long there has been no sign of life. `silent_ms` is the result if the later sample shows none."
+  @doc """
+  For how long there has been no sign of life. `silent_ms` is the result if the later sample shows
+  none.
+  """
   @spec silence(before :: t | nil, later :: t, silent_ms :: non_neg_integer) :: non_neg_integer
   def silence(before, later, silent_ms) do
     cond do
       before == nil or before.owner != later.owner -> 0
       later.received != before.received -> 0
-      # While data is queued, the OS only takes more if the peer does, so that is a sign of life. It may be the only one,
-      # because the watchdog's question waits behind the queue.
+      # While data is queued, the OS only takes more if the peer does, so that is a sign of life.
+      # It may be the only one, because the watchdog's question waits behind the queue.
       before.queued > 0 and later.sent != before.sent -> 0
       later.heard_ms != nil -> min(later.heard_ms, silent_ms)
       true -> silent_ms
@@ -34,8 +39,9 @@ defmodule NativeGossip.Repair.Liveness do
   end
 
   @doc """
-  What to do after this much silence. An idle peer sends a heartbeat within half the limit, give or take `margin_ms`. After
-  that, `:ask` it for a sign of life over the connection. At the limit, `:cut` the connection.
+  What to do after this much silence. An idle peer sends a heartbeat within half the limit, give
+  or take `margin_ms`. After that, `:ask` it for a sign of life over the connection. At the limit,
+  `:cut` the connection.
   """
   @spec verdict(silent_ms :: integer, limit_ms :: integer, margin_ms :: integer) ::
           :alive | :ask | :cut

@@ -1,7 +1,8 @@
 defmodule NativeGossip.Repair.NameConfirmations do
   @moduledoc false
-  # Asks for `Await` whether the names of a connection are settled, and remembers a yes. All callers share one question for
-  # each peer, and it outlives them, so even checks with a short timeout get the answer of a slow peer in the end.
+  # Asks for `Await` whether the names of a connection are settled, and remembers a yes. All
+  # callers share one question for each peer, and it outlives them, so even checks with a short
+  # timeout get the answer of a slow peer in the end.
 
   use GenServer
 
@@ -9,14 +10,15 @@ defmodule NativeGossip.Repair.NameConfirmations do
   alias NativeGossip.Repair.NameExchange
   alias NativeGossip.Util.Clock
 
-  # In ms. A silent peer may still owe the answer to `global`'s greeting, or may have frozen long after it. Only the age of
-  # the connection tells these apart.
+  # In ms. A silent peer may still owe the answer to `global`'s greeting, or may have frozen long
+  # after it. Only the age of the connection tells these apart.
   @old_ms 5_000
   @ping_ms 100
 
-  # `since` has the time at which a connection began, for as long as its peer may be taken for frozen. That ends with an
-  # answer, or with a question while the connection is young. `waiting` has the callers of each open question, and
-  # `settled` has this node's side at the time of a yes.
+  # `since` has the time at which a connection began, for as long as its peer may be taken for
+  # frozen. That ends with an answer, or with a question while the connection is young. `waiting`
+  # has the callers of each open question, and `settled` has this node's side at the time of a
+  # yes.
   defstruct since: %{}, waiting: %{}, settled: %{}
 
   @type sides :: %{node => NameExchange.side()}
@@ -24,7 +26,10 @@ defmodule NativeGossip.Repair.NameConfirmations do
   @spec start_link(term) :: GenServer.on_start()
   def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
 
-  @doc "Whether the names of all these connections are settled. This waits for the peers that haven't confirmed that yet."
+  @doc """
+  Whether the names of all these connections are settled. This waits for the peers that haven't
+  confirmed that yet.
+  """
   @spec all?(sides) :: boolean
   def all?(sides) do
     requests = for question <- sides, do: {question, request(question)}
@@ -41,8 +46,8 @@ defmodule NativeGossip.Repair.NameConfirmations do
   end
 
   @doc """
-  The old connections whose peers haven't confirmed their names, and don't answer a ping now. Each of those that are pinged is
-  also asked, and its answer ends the pings.
+  The old connections whose peers haven't confirmed their names, and don't answer a ping now. Each
+  of those that are pinged is also asked, and its answer ends the pings.
   """
   @spec frozen() :: sides
   def frozen do
@@ -94,7 +99,8 @@ defmodule NativeGossip.Repair.NameConfirmations do
     Enum.each(callers, &GenServer.reply(&1, settled?))
     state = %{state | since: Map.delete(state.since, peer)}
 
-    # The answer for a peer that has died may come after its :nodedown, so nothing would remove it.
+    # The answer for a peer that has died may come after its :nodedown, so nothing would remove
+    # it.
     remember? = settled? and peer in Node.list()
     {:noreply, if(remember?, do: put_in(state.settled[peer], side), else: state)}
   end

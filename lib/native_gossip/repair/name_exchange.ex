@@ -1,20 +1,26 @@
 defmodule NativeGossip.Repair.NameExchange do
   @moduledoc false
-  # When two nodes connect, `global` on both takes a lock on all nodes, and they *exchange* their names. Until then, each may
-  # register a name that the other one has. This module tells how far that has come, and can start it again.
+  # When two nodes connect, `global` on both takes a lock on all nodes, and they *exchange* their
+  # names. Until then, each may register a name that the other one has. This module tells how far
+  # that has come, and can start it again.
 
   alias NativeGossip.Otp.Global
   alias NativeGossip.Topology.Deadline
 
-  @typedoc "What one end thinks of the other. It is also `:done` if it isn't meant to exchange names."
+  @typedoc """
+  What one end thinks of the other. It is also `:done` if it isn't meant to exchange names.
+  """
   @type state :: :done | :working | :forgotten
 
-  @typedoc "One end of an exchange, with its ID for the connection and the process that takes its lock."
+  @typedoc """
+  One end of an exchange, with its ID for the connection and the process that takes its lock.
+  """
   @type side :: %{state: state, id: integer | nil, locker: pid | nil}
 
   @typedoc """
-  An exchange that won't go on by itself: one end has forgotten the other, or both are done and still a name is `lost`.
-  `ends` has the state of this node and of the peer, each with its ID for the connection.
+  An exchange that won't go on by itself: one end has forgotten the other, or both are done and
+  still a name is `lost`. `ends` has the state of this node and of the peer, each with its ID for
+  the connection.
   """
   @type stall :: %{
           ends: [{state, integer | nil}],
@@ -31,7 +37,8 @@ defmodule NativeGossip.Repair.NameExchange do
   # How often to try for the lock. Registrations may hold it most of the time.
   @lock_tries 50
 
-  # How often to look whether a restarted exchange is over. `global` begins it after one to three seconds.
+  # How often to look whether a restarted exchange is over. `global` begins it after one to three
+  # seconds.
   @exchange_polls 500
 
   @doc "This node's side of its exchange with each connected node. This sends nothing."
@@ -65,7 +72,9 @@ defmodule NativeGossip.Repair.NameExchange do
     %{state: state, id: view.connections[peer], locker: view.locker}
   end
 
-  @doc "Whether a peer surely has the names of this node's processes. It is only asked if there are any."
+  @doc """
+  Whether a peer surely has the names of this node's processes. It is only asked if there are any.
+  """
   @spec has_our_names?(node) :: boolean
   def has_our_names?(peer) do
     owners = [node()]
@@ -73,7 +82,9 @@ defmodule NativeGossip.Repair.NameExchange do
     Enum.empty?(before) or counts_agree?(owners, before, Global.counts(peer, owners))
   end
 
-  @doc "Whether this node has a peer's names, and will keep them. This waits for the peer's answer."
+  @doc """
+  Whether this node has a peer's names, and will keep them. This waits for the peer's answer.
+  """
   @spec settled?(node, ours :: side) :: boolean
   def settled?(peer, ours) do
     case progress(peer, ours, nil, [peer]) do
@@ -83,11 +94,12 @@ defmodule NativeGossip.Repair.NameExchange do
   end
 
   @doc """
-  Asks a peer how far the exchange is, and waits for its answer. Names come and go, so after an `earlier` stall, only
-  those count as lost that were lost then too.
+  Asks a peer how far the exchange is, and waits for its answer. Names come and go, so after an
+  `earlier` stall, only those count as lost that were lost then too.
 
-  Our own side can't tell: it may be done, and still delete the peer's names when a late answer to its greeting arrives.
-  The peer is only done once it has sent that answer, so our names are read again after the peer's side.
+  Our own side can't tell: it may be done, and still delete the peer's names when a late answer to
+  its greeting arrives. The peer is only done once it has sent that answer, so our names are read
+  again after the peer's side.
   """
   @spec progress(node, ours :: side, earlier :: stall | nil) :: progress
   def progress(peer, ours, earlier), do: progress(peer, ours, earlier, [node(), peer])
@@ -132,7 +144,8 @@ defmodule NativeGossip.Repair.NameExchange do
       Global.names(node(), owners) == before
   end
 
-  # This sends no more than an exchange does. Our own table is read before and after the peer's, to allow for changes.
+  # This sends no more than an exchange does. Our own table is read before and after the peer's,
+  # to allow for changes.
   defp compare_names(peer, owners) do
     here = node()
     [before, theirs, later] = for node <- [here, peer, here], do: Global.names(node, owners)
@@ -143,7 +156,9 @@ defmodule NativeGossip.Repair.NameExchange do
 
   defp owned(names, owner), do: MapSet.filter(names, fn {_name, pid} -> node(pid) == owner end)
 
-  @doc "The nodes whose `global` doesn't answer this node or the peer. Their exchange needs all of them."
+  @doc """
+  The nodes whose `global` doesn't answer this node or the peer. Their exchange needs all of them.
+  """
   @spec silent(peer :: node) :: [node]
   def silent(peer) do
     theirs =
@@ -159,15 +174,17 @@ defmodule NativeGossip.Repair.NameExchange do
   end
 
   @doc """
-  Starts a stalled exchange again, if it can finish now, and returns whether it did. For about a second, the two lack each
-  other's names, and they lose their locks on each other.
+  Starts a stalled exchange again, if it can finish now, and returns whether it did. For about a
+  second, the two lack each other's names, and they lose their locks on each other.
 
-  The exchange can finish if all nodes answer and it gets their lock. So this takes that lock first, and keeps it on the
-  other nodes until the two need it: `global` only tries once a second, and would lose it to busy registrations.
+  The exchange can finish if all nodes answer and it gets their lock. So this takes that lock
+  first, and keeps it on the other nodes until the two need it: `global` only tries once a second,
+  and would lose it to busy registrations.
   """
   @spec restart(node, stall) :: boolean
   def restart(peer, stall) do
-    # If both ends restarted at once, each would keep cancelling the other's handshake. So they share a lock on one of them.
+    # If both ends restarted at once, each would keep cancelling the other's handshake. So they
+    # share a lock on one of them.
     restart = fn -> take_lock(stall.lock, @lock_tries) and restart_locked(peer, stall) end
 
     silent(peer) == [] and

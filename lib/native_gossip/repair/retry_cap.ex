@@ -1,16 +1,18 @@
 defmodule NativeGossip.Repair.RetryCap do
   @moduledoc false
-  # TCP doubles its pause with each retransmission. So after an outage, a connection can stay silent for as long again.
-  # Since Linux 6.15, a socket's pause can be capped.
+  # TCP doubles its pause with each retransmission. So after an outage, a connection can stay
+  # silent for as long again. Since Linux 6.15, a socket's pause can be capped.
   #
-  # A socket only has the cap while it retransmits, because Linux gives up sooner on a capped socket that *probes*, as one
-  # does without a route or with a frozen peer: after 15 s, and after a second if it is closed and still has data to send.
+  # A socket only has the cap while it retransmits, because Linux gives up sooner on a capped
+  # socket that *probes*, as one does without a route or with a frozen peer: after 15 s, and after
+  # a second if it is closed and still has data to send.
   #
-  # A closed port can't lift its cap. So each cap is a process that holds a duplicate of the socket. It lifts the cap and
-  # lets go of the socket as soon as the connection ends.
+  # A closed port can't lift its cap. So each cap is a process that holds a duplicate of the
+  # socket. It lifts the cap and lets go of the socket as soon as the connection ends.
   #
-  # A socket is left alone if the user has set `keepalive`, `TCP_USER_TIMEOUT` or `TCP_RTO_MAX_MS`, has lowered
-  # `net.ipv4.tcp_retries2` or `net.ipv4.tcp_rto_max_ms`, or if its round trips can take half a second.
+  # A socket is left alone if the user has set `keepalive`, `TCP_USER_TIMEOUT` or
+  # `TCP_RTO_MAX_MS`, has lowered `net.ipv4.tcp_retries2` or `net.ipv4.tcp_rto_max_ms`, or if its
+  # round trips can take half a second.
 
   alias NativeGossip.Otp
   alias NativeGossip.Repair.TcpInfo
@@ -42,8 +44,9 @@ defmodule NativeGossip.Repair.RetryCap do
     # A sandbox may hide /proc/sys, so this asks a new socket.
     case TcpInfo.of_new_socket({@tcp, @rto_max, 4}) do
       <<@linux_cap::32-native>> when retries >= @linux_retries ->
-        # Linux derives its timeout from the cap, so a capped socket needs its own. This one outlasts that of an uncapped
-        # socket, whose first ten pauses are together shorter than two long ones.
+        # Linux derives its timeout from the cap, so a capped socket needs its own. This one
+        # outlasts that of an uncapped socket, whose first ten pauses are together shorter than
+        # two long ones.
         {:ok, {(retries - 6) * @linux_cap, @cap}}
 
       <<_cap::32>> ->
@@ -62,8 +65,9 @@ defmodule NativeGossip.Repair.RetryCap do
   end
 
   @doc """
-  Caps a socket if it needs that now, and otherwise lifts our cap. Settings that aren't ours stay. Takes and returns the
-  process of the cap, or nil without one. It ends with the caller at the latest.
+  Caps a socket if it needs that now, and otherwise lifts our cap. Settings that aren't ours stay.
+  Takes and returns the process of the cap, or nil without one. It ends with the caller at the
+  latest.
   """
   @spec adjust(cap :: pid | nil, sender :: port | pid, Otp.socket(), capped :: settings) ::
           pid | nil
@@ -93,7 +97,10 @@ defmodule NativeGossip.Repair.RetryCap do
     receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
   end
 
-  @doc "Whether the cap helps a socket now. With a long round trip, it would make the socket repeat data that isn't lost."
+  @doc """
+  Whether the cap helps a socket now. With a long round trip, it would make the socket repeat data
+  that isn't lost.
+  """
   @spec suits?(TcpInfo.t() | nil) :: boolean
   def suits?(nil), do: false
   def suits?(info), do: info.retransmits > 0 and info.timeout_ms <= div(@cap, 2)

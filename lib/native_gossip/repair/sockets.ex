@@ -1,6 +1,7 @@
 defmodule NativeGossip.Repair.Sockets do
   @moduledoc false
-  # Looks after the sockets of this node's connections, so that nothing waits for one longer than it has to.
+  # Looks after the sockets of this node's connections, so that nothing waits for one longer than
+  # it has to.
   #
   # | a socket whose connection | without this process | so this process |
   # |---|---|---|
@@ -9,8 +10,8 @@ defmodule NativeGossip.Repair.Sockets do
   # | has ended | keeps sending for a quarter of an hour, and the VM can't stop | drops the unsent data |
   # | is in a VM that stops | can keep that VM running until it is killed | gives it a timeout |
   #
-  # The last three lose messages, so they only happen to a socket that has stopped making progress. Only Linux shows
-  # that, so elsewhere this process changes nothing.
+  # The last three lose messages, so they only happen to a socket that has stopped making
+  # progress. Only Linux shows that, so elsewhere this process changes nothing.
 
   use GenServer
 
@@ -19,21 +20,24 @@ defmodule NativeGossip.Repair.Sockets do
   alias NativeGossip.Topology.{Distribution, Entry}
   alias NativeGossip.Util.Clock
 
-  # All times are in ms. A *look* walks all connections. The first pauses of TCP are short, so the cap may come this late.
+  # All times are in ms. A *look* walks all connections. The first pauses of TCP are short, so the
+  # cap may come this late.
   @slow_tick 2_000
 
   # While a socket may hold something up.
   @quick_tick 250
 
-  # Changes share a look. It comes this much later for each connection that it walks, between the two ticks.
+  # Changes share a look. It comes this much later for each connection that it walks, between the
+  # two ticks.
   @delay_per_connection 50
 
   # The `TCP_USER_TIMEOUT` of a socket that this process can no longer look after. Linux closes it
   # once its peer has taken no data for this long. Docker kills a VM after 10 s.
   @last_timeout 8_000
 
-  # `open` and `ended` map the sender of each connection (`Distribution.senders/0`) to what is known about it. `socket` is nil
-  # for an unknown carrier, and `cap` is the process of its `RetryCap`. `due` is the time of the next look, if any.
+  # `open` and `ended` map the sender of each connection (`Distribution.senders/0`) to what is
+  # known about it. `socket` is nil for an unknown carrier, and `cap` is the process of its
+  # `RetryCap`. `due` is the time of the next look, if any.
   @enforce_keys [:capped, :capped_at]
   defstruct @enforce_keys ++ [open: %{}, ended: %{}, due: nil]
 
@@ -73,7 +77,8 @@ defmodule NativeGossip.Repair.Sockets do
     end
   end
 
-  # The socket of a connection can't be found once that has ended, which it may do before the next look.
+  # The socket of a connection can't be found once that has ended, which it may do before the next
+  # look.
   def handle_info({:nodeup, _node, _info}, state) do
     flush_nodeups()
     state |> follow() |> look_soon()
@@ -100,8 +105,8 @@ defmodule NativeGossip.Repair.Sockets do
   end
 
   @doc """
-  Gives all connections their timeout, if a topology with this repair has stopped because the VM is
-  stopping.
+  Gives all connections their timeout, if a topology with this repair has stopped because the VM
+  is stopping.
 
   Our application calls this when it stops, which is after the user's. Until then, the user's
   processes may still be working, and a short outage must not cut them off from the cluster.
@@ -155,7 +160,8 @@ defmodule NativeGossip.Repair.Sockets do
     {:noreply, %{state | due: due}, max(due - now, 0)}
   end
 
-  # A node may have a new connection by the time that we read its :nodedown, so this compares senders and not names.
+  # A node may have a new connection by the time that we read its :nodedown, so this compares
+  # senders and not names.
   defp follow(state) do
     senders = Map.values(Distribution.senders())
     {open, ended} = Map.split(state.open, senders)
@@ -180,7 +186,8 @@ defmodule NativeGossip.Repair.Sockets do
     if info && dead?(info), do: Process.exit(sender, :kill)
   end
 
-  # A socket without `info` has closed, or its progress can't be seen. Either way, there is nothing more to do.
+  # A socket without `info` has closed, or its progress can't be seen. Either way, there is
+  # nothing more to do.
   defp sweep(state, give_up?) do
     sending =
       for {sender, ended} <- still_open(state.ended), info = info(ended), do: {sender, info}
@@ -197,8 +204,8 @@ defmodule NativeGossip.Repair.Sockets do
     Map.filter(ended, fn {_sender, %{socket: socket}} -> socket[:port] in ports end)
   end
 
-  # While nothing waits for a socket, it has to be stalled, so a host that doesn't answer gets time to come back. If
-  # something waits for it, such a host is enough.
+  # While nothing waits for a socket, it has to be stalled, so a host that doesn't answer gets
+  # time to come back. If something waits for it, such a host is enough.
   defp dead?(info), do: TcpInfo.stalled?(info) or TcpInfo.unanswered?(info)
 
   defp info(%{socket: socket}) do

@@ -6,8 +6,10 @@ defmodule NativeGossip.Repair.TcpInfo do
   defstruct @enforce_keys
 
   @typedoc """
-    * `retransmits`, `probes`: how often in a row it has sent data again, or asked for room, without an answer
-    * `sent_ms`, `answered_ms`: the time since it last sent data, and since the other host last acknowledged anything
+    * `retransmits`, `probes`: how often in a row it has sent data again, or asked for room,
+      without an answer
+    * `sent_ms`, `answered_ms`: the time since it last sent data, and since the other host last
+      acknowledged anything
     * `timeout_ms`: how long an answer may take, judging by the round trips so far
   """
   @type t :: %__MODULE__{
@@ -21,7 +23,8 @@ defmodule NativeGossip.Repair.TcpInfo do
   # On a LAN, TCP has tried this often after 1.4 s.
   @tries_of_a_dead_host 3
 
-  # In ms. Long enough for a long garbage collection, the migration of a VM, or a switch that fails over.
+  # In ms. Long enough for a long garbage collection, the migration of a VM, or a switch that
+  # fails over.
   @patience 10_000
 
   @doc "The level, number and size of the socket option, or nil on other systems."
@@ -32,7 +35,9 @@ defmodule NativeGossip.Repair.TcpInfo do
   @spec available?() :: boolean
   def available?, do: option() != nil and parse(of_new_socket(option())) != nil
 
-  @doc "The value of any option in a new TCP socket. It is empty if the system doesn't have that option."
+  @doc """
+  The value of any option in a new TCP socket. It is empty if the system doesn't have that option.
+  """
   @spec of_new_socket({level :: integer, option :: integer, size :: pos_integer}) :: binary
   def of_new_socket({level, option, size}) do
     with {:ok, socket} <- :socket.open(:inet, :stream, :tcp),

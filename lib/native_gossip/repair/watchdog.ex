@@ -17,7 +17,8 @@ defmodule NativeGossip.Repair.Watchdog do
 
   @tick_ms 250
 
-  # `watched` has the last sample of each peer's connection, and for how long that has been silent.
+  # `watched` has the last sample of each peer's connection, and for how long that has been
+  # silent.
   @enforce_keys [:entry, :ticked_at]
   defstruct @enforce_keys ++ [watched: %{}]
 
@@ -64,7 +65,8 @@ defmodule NativeGossip.Repair.Watchdog do
   def handle_info(_stray, state), do: {:noreply, state}
 
   defp cut_connections_from(entry, addresses) do
-    # Hidden nodes that send no heartbeats are consoles and tools, so their connections are left alone.
+    # Hidden nodes that send no heartbeats are consoles and tools, so their connections are left
+    # alone.
     hidden_peers = Enum.filter(Node.list(:hidden), &(Native.place(entry.native, "#{&1}") != nil))
 
     for {node, socket} <- Distribution.sockets(Node.list() ++ hidden_peers),
@@ -75,16 +77,17 @@ defmodule NativeGossip.Repair.Watchdog do
     :ok
   end
 
-  # The peer seems to have restarted, so this sends it a message. A host that has rebooted answers with a TCP reset, which
-  # ends the old connection. A node that still runs drops the message, because no process has this name.
+  # The peer seems to have restarted, so this sends it a message. A host that has rebooted answers
+  # with a TCP reset, which ends the old connection. A node that still runs drops the message,
+  # because no process has this name.
   defp provoke_reset(name) do
     if node = Enum.find(Node.list(:connected), &(Atom.to_string(&1) == name)) do
       Process.send({__MODULE__, node}, :doubted, [:noconnect, :nosuspend])
     end
   end
 
-  # Returns the silence that the next tick adds to. A cut resets it, so if the topology's `disconnect` refuses, it is called
-  # again after another `down_after`.
+  # Returns the silence that the next tick adds to. A cut resets it, so if the topology's
+  # `disconnect` refuses, it is called again after another `down_after`.
   defp react(entry, node, silent_ms) do
     case Liveness.verdict(silent_ms, entry.options.down_after, div(@tick_ms, 2)) do
       :alive ->
@@ -95,15 +98,17 @@ defmodule NativeGossip.Repair.Watchdog do
         silent_ms
 
       :cut ->
-        # Once one node cuts, `global` ends the other nodes' connections to this peer too. So the cut waits one tick, in
-        # which their watchdogs reach the same verdict and can report the right reason.
+        # Once one node cuts, `global` ends the other nodes' connections to this peer too. So the
+        # cut waits one tick, in which their watchdogs reach the same verdict and can report the
+        # right reason.
         Cut.start(entry, node, :down_after, @tick_ms)
         0
     end
   end
 
-  # Monitors a name that no process has. The peer's runtime answers that by itself, however busy its processes are, and
-  # the answer counts as a received packet. This runs in a process of its own, because a full connection blocks its caller.
+  # Monitors a name that no process has. The peer's runtime answers that by itself, however busy
+  # its processes are, and the answer counts as a received packet. This runs in a process of its
+  # own, because a full connection blocks its caller.
   defp ask(node), do: Process.spawn(Process, :monitor, [{__MODULE__, node}], priority: :high)
 
   defp samples(entry) do
@@ -129,7 +134,8 @@ defmodule NativeGossip.Repair.Watchdog do
     }
   end
 
-  # A heartbeat says nothing about a connection over another network, so it only counts from the connection's address.
+  # A heartbeat says nothing about a connection over another network, so it only counts from the
+  # connection's address.
   defp same_network?(entry, node, %{peer: {address, _port}}) do
     address in Entry.sources(entry, Atom.to_string(node))
   end

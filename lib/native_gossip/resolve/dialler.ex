@@ -1,20 +1,24 @@
 defmodule NativeGossip.Resolve.Dialler do
   @moduledoc false
-  # Finds the address and the port at which Erlang dials a node. It runs in the process that sets up the connection.
+  # Finds the address and the port at which Erlang dials a node. It runs in the process that sets
+  # up the connection.
   #
-  # It races several *ways* to find them (`t:Route.way/0`). One is always Erlang's own, which resolves the host name and
-  # asks epmd, and no way waits long for another. So a node that Erlang can dial without help is still reached as quickly.
-  # There are two exceptions: a TLS dial that would cross the peer's own waits, and a route that seems sure isn't raced.
+  # It races several *ways* to find them (`t:Route.way/0`). One is always Erlang's own, which
+  # resolves the host name and asks epmd, and no way waits long for another. So a node that Erlang
+  # can dial without help is still reached as quickly. There are two exceptions: a TLS dial that
+  # would cross the peer's own waits, and a route that seems sure isn't raced.
   #
-  # In two cases, a dial goes to a node's old port and fails. In both, the node is back on another port, without heartbeats:
+  # In two cases, a dial goes to a node's old port and fails. In both, the node is back on another
+  # port, without heartbeats:
   #
   #   * Another node has taken the old port, and epmd takes longer than the lead of Erlang's way.
-  #   * The node still counts as heard: it was killed while it wasn't connected, or a last heartbeat arrived after its
-  #     connection had closed, which `System.halt/1` can cause. That ends when it counts as silent, or with one failed
-  #     attempt of the strategy if the old port is free.
+  #   * The node still counts as heard: it was killed while it wasn't connected, or a last
+  #     heartbeat arrived after its connection had closed, which `System.halt/1` can cause. That
+  #     ends when it counts as silent, or with one failed attempt of the strategy if the old port
+  #     is free.
   #
-  # A node is *heard* if its heartbeats arrive here. Its *place* is what they say about its addresses and its port
-  # (`t:Native.place/0`). Nothing here waits for a topology's loop.
+  # A node is *heard* if its heartbeats arrive here. Its *place* is what they say about its
+  # addresses and its port (`t:Native.place/0`). Nothing here waits for a topology's loop.
 
   alias NativeGossip.{Native, Otp}
   alias NativeGossip.Resolve.{Hearsay, Route}
@@ -30,10 +34,12 @@ defmodule NativeGossip.Resolve.Dialler do
   # All times are in ms. On a LAN, one way has its outcome before the next one starts.
   @way_head_start 25
 
-  # The rounds of the scheduler that Erlang's way waits for at most: three for the resolver, and two for `:init`.
+  # The rounds of the scheduler that Erlang's way waits for at most: three for the resolver, and
+  # two for `:init`.
   @erlang_yields 5
 
-  # The first address may be inside a VPN. It gets enough time to resend a lost packet before the next one is tried.
+  # The first address may be inside a VPN. It gets enough time to resend a lost packet before the
+  # next one is tried.
   @address_head_start 1_200
 
   # If the name server is dead, the ways start after this time. Erlang's keeps waiting for it.
@@ -42,10 +48,14 @@ defmodule NativeGossip.Resolve.Dialler do
   # Between two rounds of questions for a node that `global` expects.
   @search_pause 25
 
-  # How often a dial that waits for its peer's checks that one is still to come. A node that joins may have many such dials.
+  # How often a dial that waits for its peer's checks that one is still to come. A node that joins
+  # may have many such dials.
   @introduction_pause 200
 
-  @doc "Returns the endpoint to dial, or `:erlang` if Erlang should resolve the name and ask epmd as usual."
+  @doc """
+  Returns the endpoint to dial, or `:erlang` if Erlang should resolve the name and ask epmd as
+  usual.
+  """
   @spec find(t) :: {:ok, Otp.endpoint()} | :erlang | {:error, :eagain | :ehostunreach}
   def find(target) do
     case heard(target) do
@@ -63,7 +73,8 @@ defmodule NativeGossip.Resolve.Dialler do
     |> Enum.min_by(fn {_entry, place} -> rank(place) end, fn -> nil end)
   end
 
-  # The lowest rank wins, and false is less than true. So prefer a place that isn't gone, then one with proven addresses.
+  # The lowest rank wins, and false is less than true. So prefer a place that isn't gone, then one
+  # with proven addresses.
   defp rank(place), do: {place.gone, place.addresses == []}
 
   @doc "The address of the node's name, or nil if it doesn't resolve soon."
@@ -88,7 +99,8 @@ defmodule NativeGossip.Resolve.Dialler do
   defp find_heard(target, entry, place) do
     cond do
       Native.waiting?(entry.native) ->
-        # An older node has this node's name. If we connected, the peer would drop its connection to that node.
+        # An older node has this node's name. If we connected, the peer would drop its connection
+        # to that node.
         {:error, :eagain}
 
       outranked?(target) ->
@@ -102,17 +114,18 @@ defmodule NativeGossip.Resolve.Dialler do
     end
   end
 
-  # When `global` introduces two nodes, both dial, and Erlang drops the dial of the lesser name. With TLS, it only does that
-  # after the handshake, which doubles the work of a node that joins. So the lesser name waits, and Erlang ends this process
-  # when the peer's dial arrives.
+  # When `global` introduces two nodes, both dial, and Erlang drops the dial of the lesser name.
+  # With TLS, it only does that after the handshake, which doubles the work of a node that joins.
+  # So the lesser name waits, and Erlang ends this process when the peer's dial arrives.
   defp outranked?(target) do
     String.ends_with?(Distribution.proto_dist(), "_tls") and
       Atom.to_string(node()) < node_name(target) and
       expected?(target)
   end
 
-  # `global` stops expecting a peer once another node has lost it. No dial will come from there then. No node reports
-  # that if all of the peer's peers die with it, or with `prevent_overlapping_partitions false`.
+  # `global` stops expecting a peer once another node has lost it. No dial will come from there
+  # then. No node reports that if all of the peer's peers die with it, or with
+  # `prevent_overlapping_partitions false`.
   defp wait_while_expected(target) do
     Process.sleep(@introduction_pause)
     if expected?(target), do: wait_while_expected(target), else: :ok
@@ -144,7 +157,8 @@ defmodule NativeGossip.Resolve.Dialler do
         {:ok, endpoint}
 
       {:error, _reason} ->
-        # One failed check of a node that is gone is enough. Until it is heard again, dials fail as quickly as Erlang's.
+        # One failed check of a node that is gone is enough. Until it is heard again, dials fail
+        # as quickly as Erlang's.
         :ok = Native.forget_if_gone(entry.native, node_name(target))
         {:error, :ehostunreach}
     end
@@ -168,7 +182,8 @@ defmodule NativeGossip.Resolve.Dialler do
   # its `global` has to dial each node that joins, or that node never finishes its start.
   defp may_ask_peers?, do: Directory.resolving() != [] or Distribution.stopping?()
 
-  # A failed search returns `:ok` too. That ends the race, and Erlang then looks for the node by itself.
+  # A failed search returns `:ok` too. That ends the race, and Erlang then looks for the node by
+  # itself.
   defp search_or_end_race(target) do
     case search(target) do
       {:ok, endpoint} -> {:ok, endpoint}
@@ -190,13 +205,15 @@ defmodule NativeGossip.Resolve.Dialler do
     with {:ok, address} <- resolve(target, :infinity), do: ask_epmd(address, target)
   end
 
-  # Another node may have the port of one that is gone. So that port must not overtake Erlang's way, unless this has no address.
+  # Another node may have the port of one that is gone. So that port must not overtake Erlang's
+  # way, unless this has no address.
   defp by_heartbeats(target, place, lookup, accepted) do
     if place.gone and lookup != {:error, :nxdomain}, do: let_erlang_lead()
     by_place(target, place, address_or_nil(lookup), accepted)
   end
 
-  # Erlang's way waits for processes of normal priority. On an overloaded node, its head start only begins after that.
+  # Erlang's way waits for processes of normal priority. On an overloaded node, its head start
+  # only begins after that.
   defp let_erlang_lead do
     priority = Process.flag(:priority, :normal)
     for _yield <- 1..@erlang_yields, do: :erlang.yield()
@@ -210,14 +227,15 @@ defmodule NativeGossip.Resolve.Dialler do
     Deadline.first(checks, @address_head_start, checks_timeout(place, candidates))
   end
 
-  # While our dial waits for a host that is gone, Erlang may turn down the dial of the node that replaces it.
-  # So the checks of such a host give up soon.
+  # While our dial waits for a host that is gone, Erlang may turn down the dial of the node that
+  # replaces it. So the checks of such a host give up soon.
   defp checks_timeout(%{gone: true}, candidates), do: @address_head_start * length(candidates)
   defp checks_timeout(%{gone: false}, _candidates), do: :infinity
 
-  # `global` dials each node that a peer is connected to, often before any peer can give us its address. If that dial
-  # fails, `global` cuts other connections. So the search repeats for as long as `global` expects the node. There is none
-  # for other nodes: a call to one that is gone would wait for all peers, including frozen ones.
+  # `global` dials each node that a peer is connected to, often before any peer can give us its
+  # address. If that dial fails, `global` cuts other connections. So the search repeats for as
+  # long as `global` expects the node. There is none for other nodes: a call to one that is gone
+  # would wait for all peers, including frozen ones.
   defp search(target) do
     if expected?(target) do
       with {:error, _unheard} <- by_new_heartbeat(target),
@@ -230,7 +248,8 @@ defmodule NativeGossip.Resolve.Dialler do
     end
   end
 
-  # Erlang's way already runs beside the search. Racing it here too would make the next round wait for the name server.
+  # Erlang's way already runs beside the search. Racing it here too would make the next round wait
+  # for the name server.
   defp by_new_heartbeat(target) do
     case heard(target) do
       {_entry, %{gone: false} = place} ->
@@ -261,8 +280,8 @@ defmodule NativeGossip.Resolve.Dialler do
     end
   end
 
-  # Many hosts resolve unknown names to the loopback. There, this node may have the peer's port, or the same name in epmd.
-  # So an open port doesn't count if it is our own.
+  # Many hosts resolve unknown names to the loopback. There, this node may have the peer's port,
+  # or the same name in epmd. So an open port doesn't count if it is our own.
   defp check(endpoint, target) do
     if Distribution.own_listener?(endpoint) do
       {:error, :own_listener}
@@ -271,7 +290,8 @@ defmodule NativeGossip.Resolve.Dialler do
     end
   end
 
-  # Only tests that the port is open. `Deadline` limits the time, and the socket closes with its process.
+  # Only tests that the port is open. `Deadline` limits the time, and the socket closes with its
+  # process.
   defp connect(endpoint, target) do
     options = Distribution.connect_options() ++ [target.family]
 

@@ -1,18 +1,22 @@
 defmodule NativeGossip.Resolve.Hearsay do
   @moduledoc false
-  # Connected nodes tell each other the addresses and the port of a node. With one common seed, most nodes never get each
-  # other's heartbeats, so they have to ask.
+  # Connected nodes tell each other the addresses and the port of a node. With one common seed,
+  # most nodes never get each other's heartbeats, so they have to ask.
 
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Deadline, Directory, Distribution}
   alias NativeGossip.Util.{Address, NodeName}
 
-  # In ms. Peers are asked in turn, since asking all at once would take N³ messages when N nodes start.
+  # In ms. Peers are asked in turn, since asking all at once would take N³ messages when N nodes
+  # start.
   @peer_head_start 100
   @round_timeout 1_500
   @port_timeout 500
 
-  @doc "Asks the connected nodes about a node, and passes each answer to `try_place` until that succeeds."
+  @doc """
+  Asks the connected nodes about a node, and passes each answer to `try_place` until that
+  succeeds.
+  """
   @spec ask(node :: String.t(), (Native.place() -> {:ok, result} | {:error, term})) ::
           {:ok, result} | {:error, term}
         when result: term
@@ -30,8 +34,8 @@ defmodule NativeGossip.Resolve.Hearsay do
     end
   end
 
-  # What another node knows may be out of date or out of reach. `gone: true` makes `Dialler` check each address, and give up
-  # on it soon.
+  # What another node knows may be out of date or out of reach. `gone: true` makes `Dialler` check
+  # each address, and give up on it soon.
   defp place(peer, addresses, port) do
     addresses = Enum.flat_map(addresses, &seen_from_here(&1, peer))
     %{addresses: addresses, port: port, source: nil, gone: true, unreachable: false}
@@ -43,8 +47,8 @@ defmodule NativeGossip.Resolve.Hearsay do
   end
 
   @doc """
-  Returns the addresses of a node and its port, which is 0 if it is unknown. Returns nil if the node is neither heard nor
-  connected. Other versions read this, so keep its format.
+  Returns the addresses of a node and its port, which is 0 if it is unknown. Returns nil if the
+  node is neither heard nor connected. Other versions read this, so keep its format.
   """
   @spec tell(node :: String.t()) :: {[:inet.ip_address()], :inet.port_number()} | nil
   def tell(name) do
@@ -66,8 +70,8 @@ defmodule NativeGossip.Resolve.Hearsay do
     |> Enum.find(&match?(%{gone: false}, &1))
   end
 
-  # If the node has dialled us, our connection doesn't show its port. So the node asks its own epmd, over its
-  # loopback, which works whatever the firewalls between the hosts allow.
+  # If the node has dialled us, our connection doesn't show its port. So the node asks its own
+  # epmd, over its loopback, which works whatever the firewalls between the hosts allow.
   defp listening_port(node) do
     {name, _host} = NodeName.split(node)
 

@@ -14,20 +14,23 @@ defmodule NativeGossip.Resolve.Route do
   """
   @type way :: :erlang | :heartbeats | :peers
 
-  @typedoc "An address to try, with its port, or with `:epmd` if the epmd at that address has to be asked."
+  @typedoc """
+  An address to try, with its port, or with `:epmd` if the epmd at that address has to be asked.
+  """
   @type candidate :: {:inet.ip_address(), :inet.port_number() | :epmd}
 
   @doc """
-  The ways to a node whose heartbeats have arrived, in order. Once it is gone, another node may have its port, and a new
-  one its name. So its heartbeats no longer come first.
+  The ways to a node whose heartbeats have arrived, in order. Once it is gone, another node may
+  have its port, and a new one its name. So its heartbeats no longer come first.
   """
   @spec ways(Native.place()) :: [way, ...]
   def ways(%{gone: false}), do: [:heartbeats, :erlang]
   def ways(%{gone: true}), do: [:erlang, :heartbeats, :peers]
 
   @doc """
-  The candidates in order. `named` is the address that the node's host name resolves to, or nil. It comes first, since it
-  may be inside a VPN on purpose. The addresses that the node's signed heartbeats have proved follow.
+  The candidates in order. `named` is the address that the node's host name resolves to, or nil.
+  It comes first, since it may be inside a VPN on purpose. The addresses that the node's signed
+  heartbeats have proved follow.
   """
   @spec candidates(named :: :inet.ip_address() | nil, Native.place(), Address.family()) :: [
           candidate
@@ -39,8 +42,9 @@ defmodule NativeGossip.Resolve.Route do
   end
 
   @doc """
-  The endpoint, if there is nothing to choose from: the heartbeats prove one address, and the `lookup` of the name leads there
-  or nowhere. A check would only double the TCP connections. After a failed dial, the name's epmd may know a better port.
+  The endpoint, if there is nothing to choose from: the heartbeats prove one address, and the
+  `lookup` of the name leads there or nowhere. A check would only double the TCP connections.
+  After a failed dial, the name's epmd may know a better port.
   """
   @spec sure(lookup :: {:ok | :error, term}, Native.place(), Address.family()) ::
           {:ok, candidate} | :unsure
@@ -55,8 +59,9 @@ defmodule NativeGossip.Resolve.Route do
   end
 
   @doc """
-  Moves a candidate to the end if it accepted the TCP connection of the last dial, and that dial still failed: the name may
-  resolve to the wrong host. A peer that was merely down accepts no connection, so the order stays.
+  Moves a candidate to the end if it accepted the TCP connection of the last dial, and that dial
+  still failed: the name may resolve to the wrong host. A peer that was merely down accepts no
+  connection, so the order stays.
   """
   @spec demote([candidate], accepted :: :inet.ip_address() | nil, Native.place()) :: [candidate]
   def demote(candidates, accepted, %{unreachable: true}) do

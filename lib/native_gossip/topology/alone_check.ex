@@ -1,13 +1,15 @@
 defmodule NativeGossip.Topology.AloneCheck do
   @moduledoc false
-  # The facts about a node that hears no other. A status may be the NIF's own, or a `NativeGossip.Status`.
+  # The facts about a node that hears no other. A status may be the NIF's own, or a
+  # `NativeGossip.Status`.
 
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Entry, Event}
   alias NativeGossip.Util.Address
 
   @doc """
-  The event for a node that has never had a peer, unless that is to be expected. Only the process that serves the loop may call this.
+  The event for a node that has never had a peer, unless that is to be expected. Only the process
+  that serves the loop may call this.
   """
   @spec events(Entry.t()) :: [Event.t()]
   def events(%{native: native, options: options}) do
@@ -25,7 +27,10 @@ defmodule NativeGossip.Topology.AloneCheck do
       Address.loopback?(options.multicast_addr)
   end
 
-  @doc "The core counts the fallback broadcasts that aren't meant for this node, but doesn't report them."
+  @doc """
+  The core counts the fallback broadcasts that aren't meant for this node, but doesn't report
+  them.
+  """
   @spec broadcasts_refused?(status :: map) :: boolean
   def broadcasts_refused?(status),
     do: status.counters[:cluster] > 0 and status.last_refused[:cluster] == nil

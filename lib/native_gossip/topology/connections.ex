@@ -1,7 +1,8 @@
 defmodule NativeGossip.Topology.Connections do
   @moduledoc false
-  # Tells the core what becomes of connections: the outcome of each attempt, and each one that begins or ends without us.
-  # This struct is part of the strategy's state. The strategy traps exits, and passes unknown messages to `handle/2`.
+  # Tells the core what becomes of connections: the outcome of each attempt, and each one that
+  # begins or ends without us. This struct is part of the strategy's state. The strategy traps
+  # exits, and passes unknown messages to `handle/2`.
 
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Connector, Entry}
@@ -10,26 +11,34 @@ defmodule NativeGossip.Topology.Connections do
   @list_nodes {:erlang, :nodes, [:connected]}
   @connect {:net_kernel, :connect_node, []}
 
-  # In ms. A custom `list_nodes` may drop a node without a :nodedown, so connected peers are checked again. The stock
-  # strategy notices such a loss within the same time.
+  # In ms. A custom `list_nodes` may drop a node without a :nodedown, so connected peers are
+  # checked again. The stock strategy notices such a loss within the same time.
   @refresh_interval 5_000
 
   @enforce_keys [:entry, :connector]
   defstruct @enforce_keys ++ [cuts: %{}]
 
-  @typedoc "`cuts` has the connections that a repair is ending, each with the reason to report for its :nodedown."
+  @typedoc """
+  `cuts` has the connections that a repair is ending, each with the reason to report for its
+  :nodedown.
+  """
   @type t :: %__MODULE__{
           entry: Entry.t(),
           connector: Connector.t(),
           cuts: %{node => :down_after | :new_address}
         }
 
-  @doc "How often the core announces connected peers again. Never with libcluster's defaults: Erlang reports every change."
+  @doc """
+  How often the core announces connected peers again. Never with libcluster's defaults: Erlang
+  reports every change.
+  """
   @spec refresh_interval(Cluster.Strategy.State.t()) :: 5_000 | nil
   def refresh_interval(%{connect: @connect, list_nodes: @list_nodes}), do: nil
   def refresh_interval(_custom), do: @refresh_interval
 
-  @doc "Makes the calling process follow this node's connections, including those that it already has."
+  @doc """
+  Makes the calling process follow this node's connections, including those that it already has.
+  """
   @spec monitor(Entry.t()) :: t
   def monitor(entry) do
     :ok = :net_kernel.monitor_nodes(true, [:nodedown_reason, node_type: :all])

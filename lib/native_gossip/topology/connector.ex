@@ -1,13 +1,14 @@
 defmodule NativeGossip.Topology.Connector do
   @moduledoc false
-  # The connection attempts in flight. Each runs in a linked task, because a silent peer blocks it for seconds. The core
-  # limits their number. The owner traps exits and passes unknown messages to `handle/2`.
+  # The connection attempts in flight. Each runs in a linked task, because a silent peer blocks it
+  # for seconds. The core limits their number. The owner traps exits and passes unknown messages
+  # to `handle/2`.
 
   alias Cluster.Strategy.State
   alias NativeGossip.Topology.{Distribution, LogFilter}
 
-  # The steps to which Erlang gives `net_setuptime` each (7 s by default): finding the port, connecting, and two rounds of
-  # the handshake.
+  # The steps to which Erlang gives `net_setuptime` each (7 s by default): finding the port,
+  # connecting, and two rounds of the handshake.
   @steps 4
 
   @enforce_keys [:cluster, :deadline]
@@ -20,7 +21,8 @@ defmodule NativeGossip.Topology.Connector do
 
   @spec new(State.t()) :: t
   def new(cluster) do
-    # The deadline is only for a custom `connect` that hangs, so it is long enough for Erlang to time out first.
+    # The deadline is only for a custom `connect` that hangs, so it is long enough for Erlang to
+    # time out first.
     %__MODULE__{cluster: cluster, deadline: @steps * Distribution.setup_time()}
   end
 
@@ -32,8 +34,8 @@ defmodule NativeGossip.Topology.Connector do
   end
 
   @doc """
-  Forgets the attempts to connect to a node. If one is still running, because a :nodeup or :nodedown has overtaken it,
-  `handle/2` will ignore its outcome.
+  Forgets the attempts to connect to a node. If one is still running, because a :nodeup or
+  :nodedown has overtaken it, `handle/2` will ignore its outcome.
   """
   @spec forget(t, node) :: t
   def forget(connector, node) do
@@ -41,8 +43,8 @@ defmodule NativeGossip.Topology.Connector do
   end
 
   @doc """
-  Returns the outcome if this message ends an attempt. The caller must then call `forget/2`, or the :DOWN of a task that
-  has succeeded would count as a failure.
+  Returns the outcome if this message ends an attempt. The caller must then call `forget/2`, or
+  the :DOWN of a task that has succeeded would count as a failure.
 
   An attempt that is overdue is killed here, and ends when its :DOWN arrives.
   """
@@ -75,7 +77,10 @@ defmodule NativeGossip.Topology.Connector do
       :erlang.raise(kind, reason, __STACKTRACE__)
   end
 
-  @doc "Loads the modules of callbacks. libcluster takes a function for undefined if its module isn't loaded yet."
+  @doc """
+  Loads the modules of callbacks. libcluster takes a function for undefined if its module isn't
+  loaded yet.
+  """
   @spec load([{module, atom, list}]) :: :ok
   def load(callbacks), do: Enum.each(callbacks, &Code.ensure_loaded(elem(&1, 0)))
 
@@ -86,6 +91,7 @@ defmodule NativeGossip.Topology.Connector do
     apply(module, function, arguments ++ [node])
   end
 
-  # These events aren't public: they are for `Diagnosis.Witness`, whose handler runs in the process that connects.
+  # These events aren't public: they are for `Diagnosis.Witness`, whose handler runs in the
+  # process that connects.
   defp emit(step, facts), do: :telemetry.execute([__MODULE__, step], %{}, facts)
 end

@@ -1,10 +1,11 @@
 defmodule NativeGossip.Topology.Deadline do
   @moduledoc false
-  # For calls without a timeout of their own. `:inet.getaddr/3` is one: the native resolver ignores its timeout.
+  # For calls without a timeout of their own. `:inet.getaddr/3` is one: the native resolver
+  # ignores its timeout.
   #
-  # Each call runs in a process that ends when its result is no longer wanted, and takes its sockets with it.
-  # That process has the caller's priority. Erlang dials at the highest one, and on an overloaded node, each step at a
-  # lower one would wait for a whole round of the scheduler.
+  # Each call runs in a process that ends when its result is no longer wanted, and takes its
+  # sockets with it. That process has the caller's priority. Erlang dials at the highest one, and
+  # on an overloaded node, each step at a lower one would wait for a whole round of the scheduler.
 
   alias NativeGossip.Output.Crash
 
@@ -21,8 +22,8 @@ defmodule NativeGossip.Topology.Deadline do
   end
 
   @doc """
-  Returns the first success among calls that start in turn. The next one starts when the last has failed, or has run for
-  `head_start` ms. Earlier ones keep running.
+  Returns the first success among calls that start in turn. The next one starts when the last has
+  failed, or has run for `head_start` ms. Earlier ones keep running.
 
       iex> slow = fn -> Process.sleep(:infinity) end
       iex> NativeGossip.Topology.Deadline.first([slow, fn -> :error end, fn -> {:ok, 3} end], 10, 60_000)
@@ -32,8 +33,8 @@ defmodule NativeGossip.Topology.Deadline do
   def first(calls, head_start, timeout) do
     caller = self()
 
-    # The outcome is this process's exit reason. So it can't reach the caller after the timeout, and the exit also ends the
-    # calls that still run, which are linked.
+    # The outcome is this process's exit reason. So it can't reach the caller after the timeout,
+    # and the exit also ends the calls that still run, which are linked.
     {pid, monitor} =
       spawn_helper(:monitor, fn ->
         Process.monitor(caller)
@@ -60,8 +61,8 @@ defmodule NativeGossip.Topology.Deadline do
     await(waiting, [pid | running], head_start)
   end
 
-  # Any call may succeed, but only the failure of the latest one starts the next. An earlier call's failure stays in the
-  # mailbox until that call is first in `running` again.
+  # Any call may succeed, but only the failure of the latest one starts the next. An earlier
+  # call's failure stays in the mailbox until that call is first in `running` again.
   defp await(waiting, [last | earlier] = running, head_start) do
     receive do
       {_pid, {:ok, result}} -> {:ok, result}

@@ -2,9 +2,9 @@ defmodule NativeGossip.Topology.Directory do
   @moduledoc false
   # Finds the topologies that run on this node.
   #
-  # An entry lasts exactly as long as its strategy, whatever happens to the application, and two supervisors may use the
-  # same topology name. So there is no registry process. A persistent term lists the entries' tables, and those that have
-  # ended are skipped.
+  # An entry lasts exactly as long as its strategy, whatever happens to the application, and two
+  # supervisors may use the same topology name. So there is no registry process. A persistent term
+  # lists the entries' tables, and those that have ended are skipped.
 
   alias Cluster.Strategy.State
   alias NativeGossip.{Native, Options}
@@ -20,7 +20,8 @@ defmodule NativeGossip.Topology.Directory do
     entry
   end
 
-  # Strategies that start at once may overwrite each other's list. The last one to write then sees what it has missed.
+  # Strategies that start at once may overwrite each other's list. The last one to write then sees
+  # what it has missed.
   defp publish(tables) do
     :persistent_term.put(__MODULE__, tables)
 
@@ -30,7 +31,10 @@ defmodule NativeGossip.Topology.Directory do
     end
   end
 
-  @doc "The warnings about other topologies that clash with this one. An umbrella may start the very same one twice."
+  @doc """
+  The warnings about other topologies that clash with this one. An umbrella may start the very
+  same one twice.
+  """
   @spec clashes(Entry.t()) :: [Event.t()]
   def clashes(entry) do
     for other <- all(), warning = clash(entry, other), uniq: true do

@@ -8,8 +8,8 @@ defmodule NativeGossip.Topology.Entry do
   # | `{:process, role}` | each process, when it starts |
   # | `{:note, subject}` | a helper, for the status |
   #
-  # `Dialler` owns the contents of `dials`. Both tables are deleted when the strategy stops, so each access has to allow
-  # for a missing table.
+  # `Dialler` owns the contents of `dials`. Both tables are deleted when the strategy stops, so
+  # each access has to allow for a missing table.
 
   alias Cluster.Strategy.State
   alias NativeGossip.{Native, Options}
@@ -29,7 +29,10 @@ defmodule NativeGossip.Topology.Entry do
   ]
   defstruct @enforce_keys
 
-  @typedoc "Neither `cluster` nor `options` has the secret, so crash reports and `:sys.get_state/1` can't show it."
+  @typedoc """
+  Neither `cluster` nor `options` has the secret, so crash reports and `:sys.get_state/1` can't
+  show it.
+  """
   @type t :: %__MODULE__{
           topology: term,
           cluster: State.t(),
@@ -72,7 +75,10 @@ defmodule NativeGossip.Topology.Entry do
     :erlang.phash2(Map.take(options, [:multicast_addr, :port, :secret, :cluster]))
   end
 
-  @doc "Whether `connect` or `list_nodes` is Erlang's own, so that the topology is about Erlang's connections."
+  @doc """
+  Whether `connect` or `list_nodes` is Erlang's own, so that the topology is about Erlang's
+  connections.
+  """
   @spec uses_erlang?(t) :: boolean
   def uses_erlang?(%__MODULE__{cluster: cluster}) do
     Enum.any?(

@@ -27,7 +27,10 @@ defmodule NativeGossip.Topology.Event do
       else: fields
   end
 
-  @doc "The event of a fault. A node that can rely on seeds doesn't need multicast, so those faults are marked `expected`."
+  @doc """
+  The event of a fault. A node that can rely on seeds doesn't need multicast, so those faults are
+  marked `expected`.
+  """
   @spec fault(fields :: map, seeds_suffice? :: boolean) :: {:fault_raised, map}
   def fault(%{fault: code} = fields, true) when code in [:send_by, :no_echo] do
     {:fault_raised, Map.put(fields, :expected, true)}
@@ -48,7 +51,10 @@ defmodule NativeGossip.Topology.Event do
 
   def refusal(fields, _options), do: {:packets_refused, fields}
 
-  @doc "How the packets of a cluster with another secret or strategy are refused. They only matter to a node that has no peers."
+  @doc """
+  How the packets of a cluster with another secret or strategy are refused. They only matter to a
+  node that has no peers.
+  """
   @spec foreign_causes() :: [
           :undecryptable | :unsealed | :signature | :malformed | :authenticated_gossip,
           ...

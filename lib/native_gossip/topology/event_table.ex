@@ -1,7 +1,7 @@
 defmodule NativeGossip.Topology.EventTable do
   @moduledoc false
-  # The one table of telemetry events. `Event` emits them, and the docs of `NativeGossip.Telemetry`
-  # are generated from it.
+  # The one table of telemetry events. `Event` emits them, and the docs of
+  # `NativeGossip.Telemetry` are generated from it.
   #
   # | key | meaning |
   # |---|---|

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Topology.LogFilter do
   @moduledoc false
-  # Drops the line that libcluster logs for each of our attempts, because the core reports changes instead.
+  # Drops the line that libcluster logs for each of our attempts, because the core reports changes
+  # instead.
 
   @lines ["] connected to ", "] unable to connect to ", "] disconnected from "]
 
@@ -10,7 +11,10 @@ defmodule NativeGossip.Topology.LogFilter do
   @spec remove() :: :ok | {:error, term}
   def remove, do: :logger.remove_primary_filter(__MODULE__)
 
-  @doc "Turns the filter on for the calling process. A custom `connect` or `disconnect` that runs in it can still log."
+  @doc """
+  Turns the filter on for the calling process. A custom `connect` or `disconnect` that runs in it
+  can still log.
+  """
   @spec enable() :: term
   def enable, do: Process.put(__MODULE__, true)
 

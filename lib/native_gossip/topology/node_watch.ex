@@ -8,7 +8,10 @@ defmodule NativeGossip.Topology.NodeWatch do
   # Long enough for an application that calls Node.start/2 while it starts.
   @grace_ms 5_000
 
-  @typedoc "`:unnamed_since` is the grace period after the start. `:unnamed` means that the warning has been given."
+  @typedoc """
+  `:unnamed_since` is the grace period after the start. `:unnamed` means that the warning has been
+  given.
+  """
   @type t :: {:unnamed_since, ms :: integer} | :unnamed | :named
 
   @spec new(now_ms :: integer) :: {:unnamed_since, integer}
@@ -52,7 +55,8 @@ defmodule NativeGossip.Topology.NodeWatch do
     entry.options.authentication != :required and not local_only?
   end
 
-  # A cookie that Erlang generates has twenty letters, which all follow from a 36-bit number (auth.erl). A node that
-  # connects sends a digest of its cookie, so anyone who can forge a heartbeat can search for it offline.
+  # A cookie that Erlang generates has twenty letters, which all follow from a 36-bit number
+  # (auth.erl). A node that connects sends a digest of its cookie, so anyone who can forge a
+  # heartbeat can search for it offline.
   defp generated?(cookie), do: Atom.to_string(cookie) =~ ~r/\A[A-Z]{20}\z/
 end

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Topology.Reporter do
   @moduledoc false
-  # Emits a topology's events, so that a slow telemetry handler or log can't stop the heartbeats. It also adds the facts that
-  # the Rust core doesn't have.
+  # Emits a topology's events, so that a slow telemetry handler or log can't stop the heartbeats.
+  # It also adds the facts that the Rust core doesn't have.
 
   use GenServer
 
@@ -9,14 +9,15 @@ defmodule NativeGossip.Topology.Reporter do
   alias NativeGossip.Topology.{Directory, Distribution, Entry, Event, NodeWatch}
   alias NativeGossip.Util.Address
 
-  # How many events may wait for a slow handler. With libcluster's debug flag, each heartbeat is an event.
+  # How many events may wait for a slow handler. With libcluster's debug flag, each heartbeat is
+  # an event.
   @backlog 10_000
 
   # In ms. A peer's heartbeats still count as arriving if the next one is at most this late.
   @heartbeat_delay 500
 
-  # Another cluster's packets are a warning on a node without peers. But one that starts may hear them before its first peer,
-  # so it holds them back for this many ms.
+  # Another cluster's packets are a warning on a node without peers. But one that starts may hear
+  # them before its first peer, so it holds them back for this many ms.
   @start_ms 3_000
   @held_causes [:cluster, :filtered | Event.foreign_causes()]
 
@@ -27,8 +28,8 @@ defmodule NativeGossip.Topology.Reporter do
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
 
   @doc """
-  Queues an event, or drops it if too many are waiting. `:check_name` emits the warnings about this node's name and cookie
-  that apply by then, if any.
+  Queues an event, or drops it if too many are waiting. `:check_name` emits the warnings about
+  this node's name and cookie that apply by then, if any.
   """
   @spec report(Entry.t(), Event.t() | :check_name) :: :ok
   def report(entry, event) do
@@ -50,7 +51,9 @@ defmodule NativeGossip.Topology.Reporter do
     :ok
   end
 
-  @doc "Queues an event of the repair `:global`. It is about the whole VM, so one topology emits it."
+  @doc """
+  Queues an event of the repair `:global`. It is about the whole VM, so one topology emits it.
+  """
   @spec report_global(Event.t()) :: :ok
   def report_global(event) do
     case Directory.repairing(:global) do
@@ -163,8 +166,9 @@ defmodule NativeGossip.Topology.Reporter do
     if address != nil and Address.usable?(address), do: address
   end
 
-  # The connection's remote address, if no heartbeats come from it. The peer's name may resolve to another network than
-  # the one that its heartbeats use, and the log should show that. It doesn't matter for an address of this host.
+  # The connection's remote address, if no heartbeats come from it. The peer's name may resolve to
+  # another network than the one that its heartbeats use, and the log should show that. It doesn't
+  # matter for an address of this host.
   defp unheard_address(entry, name) do
     sources = Entry.sources(entry, name)
     address = Distribution.remote_address(String.to_existing_atom(name))

@@ -1,11 +1,12 @@
 defmodule NativeGossip.Topology.SchedulerSharing do
   @moduledoc false
-  # Shares the dirty IO schedulers among the loops of a VM. Files and code loading need them too, so loops use at most half.
-  # If there are more loops than that, they serve in groups that take turns. The clock says whose turn it is, so the loops
-  # needn't talk to each other.
+  # Shares the dirty IO schedulers among the loops of a VM. Files and code loading need them too,
+  # so loops use at most half. If there are more loops than that, they serve in groups that take
+  # turns. The clock says whose turn it is, so the loops needn't talk to each other.
   #
-  # No loop waits for packets on the last scheduler that is free. It polls instead, and waits outside the NIF. A loop
-  # notices that the application has taken all others when its slice ends, so within two seconds.
+  # No loop waits for packets on the last scheduler that is free. It polls instead, and waits
+  # outside the NIF. A loop notices that the application has taken all others when its slice ends,
+  # so within two seconds.
 
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Directory, Entry, Event}

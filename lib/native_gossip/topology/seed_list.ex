@@ -1,14 +1,15 @@
 defmodule NativeGossip.Topology.SeedList do
   @moduledoc false
-  # The option `seeds`, and what its host names stand for. A name that stops resolving keeps its addresses. It also keeps
-  # those of connected peers, because some name servers only give a few records at a time.
+  # The option `seeds`, and what its host names stand for. A name that stops resolving keeps its
+  # addresses. It also keeps those of connected peers, because some name servers only give a few
+  # records at a time.
 
   alias NativeGossip.Options
   alias NativeGossip.Topology.{Dns, Event}
   alias NativeGossip.Util.Address
 
-  # In ms. At a cold start, a service's DNS name has no address until its first node is ready. So for this long, a name
-  # that doesn't resolve is `expected`.
+  # In ms. At a cold start, a service's DNS name has no address until its first node is ready. So
+  # for this long, a name that doesn't resolve is `expected`.
   @grace 15_000
 
   defstruct seeds: [], addresses: %{}, failures: %{}
@@ -48,7 +49,10 @@ defmodule NativeGossip.Topology.SeedList do
     _kind, reason -> {:error, reason}
   end
 
-  @doc "Records the answer for a name, and returns the event that describes it. `peers` are the connected ones."
+  @doc """
+  Records the answer for a name, and returns the event that describes it. `peers` are the
+  connected ones.
+  """
   @spec learn(
           t,
           name :: String.t(),
@@ -70,7 +74,10 @@ defmodule NativeGossip.Topology.SeedList do
     {event, %{list | failures: Map.put(list.failures, name, {since, event})}}
   end
 
-  @doc "Where to send heartbeats, with one list for each seed. If there are too many, the names lose addresses first."
+  @doc """
+  Where to send heartbeats, with one list for each seed. If there are too many, the names lose
+  addresses first.
+  """
   @spec targets(t) :: [[target, ...]]
   def targets(list) do
     entries = entries(list)
@@ -117,8 +124,8 @@ defmodule NativeGossip.Topology.SeedList do
   defp distinct(entries), do: entries |> Enum.concat() |> Enum.uniq()
 
   @doc """
-  The ms until the next lookup. Replicas that start together may each find only themselves at first, so the pause is only
-  long once each name has the address of a connected peer.
+  The ms until the next lookup. Replicas that start together may each find only themselves at
+  first, so the pause is only long once each name has the address of a connected peer.
   """
   @spec pause(t, peers :: [:inet.ip_address()]) :: 1_000 | 5_000 | 30_000
   def pause(list, peers) do

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Topology.Seeds do
   @moduledoc false
-  # Resolves the host names in the option `seeds`, regularly and outside the loop, which must not wait for the DNS.
+  # Resolves the host names in the option `seeds`, regularly and outside the loop, which must not
+  # wait for the DNS.
 
   use GenServer
 
@@ -8,10 +9,12 @@ defmodule NativeGossip.Topology.Seeds do
   alias NativeGossip.Topology.{Dns, Entry, Loop, Reporter, SeedList, Throttle}
   alias NativeGossip.Util.{Address, Clock}
 
-  # A resolver only asks its second name server after 5 s, so this leaves time for that one to answer.
+  # A resolver only asks its second name server after 5 s, so this leaves time for that one to
+  # answer.
   @timeout_ms 10_000
 
-  # `reported` has the state of `Throttle` for each host name, and under `:too_many_addresses` for the event `:seeds_cut`.
+  # `reported` has the state of `Throttle` for each host name, and under `:too_many_addresses` for
+  # the event `:seeds_cut`.
   @enforce_keys [:entry, :list]
   defstruct @enforce_keys ++ [reported: %{}]
 

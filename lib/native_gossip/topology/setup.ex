@@ -1,7 +1,7 @@
 defmodule NativeGossip.Topology.Setup do
   @moduledoc false
-  # How a node is set up: all that advice depends on besides the facts of its finding. The defaults describe a node that
-  # nothing is known about.
+  # How a node is set up: all that advice depends on besides the facts of its finding. The
+  # defaults describe a node that nothing is known about.
 
   alias NativeGossip.Options
   alias NativeGossip.Options.{Checks, Release}
@@ -30,7 +30,8 @@ defmodule NativeGossip.Topology.Setup do
   @typedoc """
     * `group_family`, `dist_family`: the IP family of heartbeats, and that of the distribution
     * `required?`: whether `authentication` is `:required`
-    * `loopback_name?`: whether the node's name leads to the host on which it is dialled, as `a@localhost` does
+    * `loopback_name?`: whether the node's name leads to the host on which it is dialled, as
+      `a@localhost` does
     * `ports_pinned?`: whether the distribution's TCP port stays within a range
   """
   @type t :: %__MODULE__{
@@ -54,7 +55,10 @@ defmodule NativeGossip.Topology.Setup do
           started_by: :mix | :release | :eval
         }
 
-  @doc "The setup of this VM with these options. They needn't include the secret, which the form of heartbeats shows."
+  @doc """
+  The setup of this VM with these options. They needn't include the secret, which the form of
+  heartbeats shows.
+  """
   @spec new(options :: map, Options.heartbeat_form()) :: t
   def new(options, heartbeat_form) do
     %{
@@ -99,7 +103,8 @@ defmodule NativeGossip.Topology.Setup do
     }
   end
 
-  # net_kernel knows for sure, but may be busy. A long name can lack a dot, as in `--name a@localhost`.
+  # net_kernel knows for sure, but may be busy. A long name can lack a dot, as in
+  # `--name a@localhost`.
   defp name_kind(name) do
     flag? = match?({:ok, _name}, Distribution.flags()[:name])
     if flag? or String.contains?("#{name}", [".", ":"]), do: :long, else: :short

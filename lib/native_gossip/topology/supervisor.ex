@@ -1,14 +1,18 @@
 defmodule NativeGossip.Topology.Supervisor do
   @moduledoc false
-  # The processes that work for one strategy. Helpers restart without a break in the heartbeats. The loop doesn't: after
-  # a panic its Rust state can't be trusted, so its end stops this supervisor, and the strategy with it.
+  # The processes that work for one strategy. Helpers restart without a break in the heartbeats.
+  # The loop doesn't: after a panic its Rust state can't be trusted, so its end stops this
+  # supervisor, and the strategy with it.
 
   # Erlang's behaviour, because Elixir's `Supervisor` only has `auto_shutdown` since 1.15.
   @behaviour :supervisor
 
   alias NativeGossip.Topology.{Entry, Loop, Reporter, Seeds}
 
-  @doc "`more` lists helpers from higher layers, which this one can't name. Each child gets the entry as its argument."
+  @doc """
+  `more` lists helpers from higher layers, which this one can't name. Each child gets the entry as
+  its argument.
+  """
   @spec start_link(Entry.t(), more :: [module]) :: Supervisor.on_start()
   def start_link(entry, more), do: Supervisor.start_link(__MODULE__, {entry, more})
 

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Topology.Throttle do
   @moduledoc false
-  # Decides whether to report a state: only if it changed, and less and less often if it keeps changing.
+  # Decides whether to report a state: only if it changed, and less and less often if it keeps
+  # changing.
 
   alias NativeGossip.Native
   alias NativeGossip.Util.Clock
@@ -8,7 +9,9 @@ defmodule NativeGossip.Topology.Throttle do
   # After this long without a report, the pauses start over.
   @day_ms 86_400_000
 
-  @typedoc "The state that was last reported, the number of reports so far, and the time of the last one."
+  @typedoc """
+  The state that was last reported, the number of reports so far, and the time of the last one.
+  """
   @type t :: %{state: term, reports: pos_integer, at: integer} | nil
 
   @spec check(t, state :: term, now_ms :: integer) :: {report? :: boolean, t}

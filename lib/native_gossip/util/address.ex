@@ -9,9 +9,10 @@ defmodule NativeGossip.Util.Address do
   @doc """
   Parses an IPv4 or IPv6 address, given as a tuple or a string.
 
-  Short forms such as `"127.1"` are valid because the stock strategy accepts them. To refuse them, pass
-  `:inet.parse_strict_address/1` as `parse_string`. An IPv4-mapped IPv6 address becomes IPv4, because an IPv6 socket can't
-  reach it. A zone (`%eth0`) is refused, because the tuple can't hold it.
+  Short forms such as `"127.1"` are valid because the stock strategy accepts them. To refuse them,
+  pass `:inet.parse_strict_address/1` as `parse_string`. An IPv4-mapped IPv6 address becomes IPv4,
+  because an IPv6 socket can't reach it. A zone (`%eth0`) is refused, because the tuple can't hold
+  it.
 
       iex> NativeGossip.Util.Address.parse("127.1")
       {:ok, {127, 0, 0, 1}}
@@ -58,7 +59,8 @@ defmodule NativeGossip.Util.Address do
   def loopback?(address), do: elem(address, 0) == 127 or address == {0, 0, 0, 0, 0, 0, 0, 1}
 
   @doc """
-  Whether this is a list of interfaces that are all the loopback. Each is a name or an address, as in `multicast_if`.
+  Whether this is a list of interfaces that are all the loopback. Each is a name or an address, as
+  in `multicast_if`.
 
       iex> Enum.map([["lo", {127, 0, 0, 2}], ["lo", "eth0"], [], :all], &NativeGossip.Util.Address.only_loopback?/1)
       [true, false, false, false]

@@ -22,7 +22,9 @@ defmodule NativeGossip.Util.NodeName do
 
   defp parts(node), do: String.split("#{node}", "@")
 
-  @doc "The atom of a name if it exists already, or else nil. Names may be forged, so this makes none."
+  @doc """
+  The atom of a name if it exists already, or else nil. Names may be forged, so this makes none.
+  """
   @spec existing_atom(String.t() | node) :: node | nil
   def existing_atom(node) when is_atom(node), do: node
 

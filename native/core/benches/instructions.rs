@@ -4,9 +4,10 @@
 //! cargo bench -p native_gossip_core --bench instructions [-- --write]
 //! ```
 //!
-//! This program runs itself under callgrind, and compares the counts with `instructions.txt`. It fails where
-//! one grew by more than 2 %. `--write` replaces the file. A count depends on the compiler, the libc, and what
-//! callgrind can emulate of the processor; so the file names them, and with others nothing fails.
+//! This program runs itself under callgrind, and compares the counts with `instructions.txt`. It
+//! fails where one grew by more than 2 %. `--write` replaces the file. A count depends on the
+//! compiler, the libc, and what callgrind can emulate of the processor; so the file names them, and
+//! with others nothing fails.
 
 #![allow(missing_docs, unreachable_pub, clippy::panic)]
 #![allow(clippy::disallowed_macros, clippy::disallowed_methods, clippy::disallowed_types)]

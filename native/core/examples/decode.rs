@@ -10,12 +10,13 @@
 //!   --allow GLOB   a pattern of names; again for each of them
 //! ```
 //!
-//! The lines are what one node receives, in their order. A line may begin with the wall clock of this
-//! node in milliseconds and a space; without it the clock of this machine counts. White space and
-//! colons between the hex digits are passed over, as packet captures have them.
+//! The lines are what one node receives, in their order. A line may begin with the wall clock of
+//! this node in milliseconds and a space; without it the clock of this machine counts. White space
+//! and colons between the hex digits are passed over, as packet captures have them.
 //!
-//! Prints `node NAME`, `copy NAME`, `stock copy` or `reject REASON` for each line: the verdict of the engine. Only of
-//! packets longer than 1500 bytes, which a node refuses unread, it says what else is wrong with them.
+//! Prints `node NAME`, `copy NAME`, `stock copy` or `reject REASON` for each line: the verdict of
+//! the engine. Only of packets longer than 1500 bytes, which a node refuses unread, it says what
+//! else is wrong with them.
 
 #![allow(clippy::disallowed_macros, clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -93,8 +94,8 @@ fn decode_lines(config: Config) -> Result<(), String> {
 }
 
 /// The time at the beginning of a line, and the rest. Hex digits may come in groups, and a group of
-/// decimal digits alone looks like a time: it is none where more than one group follows, but for one
-/// of 13 digits, as every time of this century has.
+/// decimal digits alone looks like a time: it is none where more than one group follows, but for
+/// one of 13 digits, as every time of this century has.
 fn split_clock(line: &str) -> (Option<u64>, &str) {
     let Some((first, rest)) = line.split_once(' ') else { return (None, line) };
     let is_number = !first.is_empty() && first.bytes().all(|byte| byte.is_ascii_digit());

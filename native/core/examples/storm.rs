@@ -5,11 +5,12 @@
 //! cargo run -q --release -p native_gossip_core --example storm -- newcomer SIZES LATENCY
 //! ```
 //!
-//! SIZES and LATENCIES (in ms) are lists, for example `10,100`. `paced` prints the worst figures of all latencies.
+//! SIZES and LATENCIES (in ms) are lists, for example `10,100`. `paced` prints the worst figures of
+//! all latencies.
 //!
-//! `newcomer` starts one more node in a settled cluster, and prints a line for each size: the size, heartbeats a second
-//! of the whole cluster before, the ms until all others had heard the newcomer, and the ms until it had heard one, half
-//! and all of them; `-` if that took more than ten minutes.
+//! `newcomer` starts one more node in a settled cluster, and prints a line for each size: the size,
+//! heartbeats a second of the whole cluster before, the ms until all others had heard the newcomer,
+//! and the ms until it had heard one, half and all of them; `-` if that took more than ten minutes.
 
 #![allow(clippy::disallowed_macros, clippy::disallowed_methods, clippy::indexing_slicing)]
 #![allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]

@@ -1,7 +1,8 @@
 //! Packets and what a node makes of them.
 //!
-//! `vectors/packets.json` has single packets. `vectors/signed.json` and `vectors/signed_elixir.json` have scenarios of
-//! signed ones, which independent implementations made.
+//! `vectors/packets.json` has single packets. `vectors/signed.json` and
+//! `vectors/signed_elixir.json` have scenarios of signed ones, which independent implementations
+//! made.
 
 #![allow(clippy::indexing_slicing)]
 

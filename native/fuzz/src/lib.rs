@@ -1,5 +1,5 @@
-//! The rules that hold for every input. The fuzz targets check them here, and `native/core/tests/corpus.rs` checks them
-//! with the inputs that fuzzing found.
+//! The rules that hold for every input. The fuzz targets check them here, and
+//! `native/core/tests/corpus.rs` checks them with the inputs that fuzzing found.
 
 mod heap;
 pub mod rules;

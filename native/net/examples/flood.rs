@@ -1,5 +1,5 @@
-//! Sends packets over the loopback interface, to see what a node makes of them, until its standard input has a line or
-//! ends.
+//! Sends packets over the loopback interface, to see what a node makes of them, until its standard
+//! input has a line or ends.
 //!
 //! ```text
 //! cargo run -q --release -p native_gossip_net --example flood -- KIND ADDRESS:PORT PER_SECOND [SECRET]
@@ -7,8 +7,9 @@
 //!
 //! KIND is `noise` (64 random bytes), `names` (heartbeats of distinct forged names) or `known`
 //! (heartbeats of the 50 nodes known1@127.0.0.1 to known50@127.0.0.1). With a SECRET heartbeats are
-//! sealed. They come from 127.0.0.66. ADDRESS is of 127.0.0.0/8, or a multicast group, which is sent to on the loopback
-//! interface only. A second has PER_SECOND packets, or as many as can be sent. Prints how many were sent.
+//! sealed. They come from 127.0.0.66. ADDRESS is of 127.0.0.0/8, or a multicast group, which is
+//! sent to on the loopback interface only. A second has PER_SECOND packets, or as many as can be
+//! sent. Prints how many were sent.
 
 use std::{
     env,

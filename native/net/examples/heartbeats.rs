@@ -6,14 +6,14 @@
 //! cargo run -q --release -p native_gossip_net --example heartbeats -- receive ADDRESS:PORT
 //! ```
 //!
-//! FORM is `sealed`, or `signed` for sealed and signed. What a node refuses is `noise` (99 random bytes),
-//! `undecryptable` (signed, of another secret) and `labelled` (signed, of a cluster "other"). The nodes
-//! known1@127.0.0.1 … take turns, and BURST heartbeats leave at once. TURNS is how many heartbeats
-//! each node has sent before; without it each node is restarted. Prints `ready`, and at the end how many were sent; it
-//! ends before with its standard input.
+//! FORM is `sealed`, or `signed` for sealed and signed. What a node refuses is `noise` (99 random
+//! bytes), `undecryptable` (signed, of another secret) and `labelled` (signed, of a cluster
+//! "other"). The nodes known1@127.0.0.1 … take turns, and BURST heartbeats leave at once. TURNS is
+//! how many heartbeats each node has sent before; without it each node is restarted. Prints
+//! `ready`, and at the end how many were sent; it ends before with its standard input.
 //!
-//! What receives does the least that takes packets one by one, until its standard input is closed: one `recvfrom`
-//! after the other. ADDRESS is of 127.0.0.0/8.
+//! What receives does the least that takes packets one by one, until its standard input is closed:
+//! one `recvfrom` after the other. ADDRESS is of 127.0.0.0/8.
 
 #![allow(clippy::disallowed_macros, clippy::indexing_slicing)]
 

@@ -16,21 +16,23 @@ use crate::{
     system_network::SystemNetwork,
 };
 
-/// The least time between going to sleep and reading packets. Waking up costs more than reading a packet, so those that
-/// arrive close together are read together. The smallest buffer that Linux gives a socket holds 100 packets.
-/// Waiting 10 ms saves no CPU: a wake-up by a timer costs two to four times as much as one by a packet.
+/// The least time between going to sleep and reading packets. Waking up costs more than reading a
+/// packet, so those that arrive close together are read together. The smallest buffer that Linux
+/// gives a socket holds 100 packets. Waiting 10 ms saves no CPU: a wake-up by a timer costs two to
+/// four times as much as one by a packet.
 const COALESCING_TIME: Duration = Duration::from_micros(250);
 
-/// A slice with events lasts this long, so that events that happen together are reported together: ending a slice and
-/// starting the next one costs more than connecting to a peer. It also lets a node that starts connect before it logs,
-/// which may have to load a dozen modules.
+/// A slice with events lasts this long, so that events that happen together are reported together:
+/// ending a slice and starting the next one costs more than connecting to a peer. It also lets a
+/// node that starts connect before it logs, which may have to load a dozen modules.
 const EVENT_DELAY: Duration = Duration::from_millis(50);
 
-/// Each such slice ends with a review of all peers, and many peers cause many events. So it lasts at least this long for
-/// each one, up to [`REVIEW_INTERVAL`].
+/// Each such slice ends with a review of all peers, and many peers cause many events. So it lasts
+/// at least this long for each one, up to [`REVIEW_INTERVAL`].
 const EVENT_DELAY_PER_PEER: Duration = Duration::from_millis(10);
 
-/// A review visits every peer, and each question ends a slice. So it is this rare, unless there are events.
+/// A review visits every peer, and each question ends a slice. So it is this rare, unless there are
+/// events.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Identifies this process, so that its nodes recognise each other's heartbeats.
@@ -53,7 +55,8 @@ pub struct Driver {
     clock: Clock,
     handle: Handle,
     commands: crossbeam_channel::Receiver<Command>,
-    /// These take effect after the packets that came before them: a goodbye precedes the end of its connection.
+    /// These take effect after the packets that came before them: a goodbye precedes the end of its
+    /// connection.
     reports: Vec<(NodeName, Report)>,
     review_due: Time,
     /// When the next iteration should begin at the latest.
@@ -92,8 +95,9 @@ impl Driver {
 
     /// Works for `slice`, or less if there are events, which it returns.
     ///
-    /// `identity` is the present name of the node, `None` if it isn't alive. With `debug`, each heartbeat is an event.
-    /// `announce` gets each node that should be connected to, and whose outcome should be [reported](Command::Report).
+    /// `identity` is the present name of the node, `None` if it isn't alive. With `debug`, each
+    /// heartbeat is an event. `announce` gets each node that should be connected to, and whose
+    /// outcome should be [reported](Command::Report).
     ///
     /// # Errors
     /// The system can't wait for packets.
@@ -109,8 +113,8 @@ impl Driver {
         let mut headers = Headers::new();
         self.node.set_identity(self.clock.now(), identity);
         self.node.set_debug(debug);
-        // Only the poller reports interface changes, and a slice that ends after one iteration never
-        // sleeps in it.
+        // Only the poller reports interface changes, and a slice that ends after one iteration
+        // never sleeps in it.
         self.network.wait(Duration::ZERO)?;
         while !self.handle.is_stopped() {
             let now = self.clock.now();
@@ -165,7 +169,8 @@ impl Driver {
         ends_slice
     }
 
-    /// Lets the node do what is due, read a batch of packets, take note of connections, and announce peers.
+    /// Lets the node do what is due, read a batch of packets, take note of connections, and
+    /// announce peers.
     fn iterate(
         &mut self,
         now: Now,
@@ -222,7 +227,8 @@ impl Driver {
             Backlog::None => (deadline.min(self.clock.time() + COALESCING_TIME), deadline),
             // This only looks for interface changes.
             Backlog::More => (Time::ZERO, Time::ZERO),
-            // Packets may not end a pause, which is so short that commands can wait for its end, too.
+            // Packets may not end a pause, which is so short that commands can wait for its end,
+            // too.
             Backlog::Paused => (deadline, deadline),
         };
         self.network.wait(self.clock.until(at_most))?;

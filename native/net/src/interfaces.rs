@@ -22,8 +22,8 @@ pub(crate) fn list() -> io::Result<Vec<ScannedAddress>> {
     Ok(found.collect())
 }
 
-/// On Unix, if-addrs reports `Unknown` for an interface that is down or has no carrier. On Windows the state is really
-/// unknown, and sending will show it.
+/// On Unix, if-addrs reports `Unknown` for an interface that is down or has no carrier. On Windows
+/// the state is really unknown, and sending will show it.
 fn is_up(status: &IfOperStatus, is_windows: bool) -> bool {
     match status {
         IfOperStatus::Up => true,
@@ -32,8 +32,9 @@ fn is_up(status: &IfOperStatus, is_windows: bool) -> bool {
     }
 }
 
-/// Wintun, the adapter of WireGuard and Tailscale on Windows, has the interface type 53, which if-addrs neither reports nor
-/// counts as point-to-point. Unlike a LAN adapter, it has no hardware address.
+/// Wintun, the adapter of WireGuard and Tailscale on Windows, has the interface type 53, which
+/// if-addrs neither reports nor counts as point-to-point. Unlike a LAN adapter, it has no hardware
+/// address.
 fn is_tunnel(is_point_to_point: bool, has_hardware_address: bool, is_windows: bool) -> bool {
     is_point_to_point || is_windows && !has_hardware_address
 }
@@ -49,7 +50,8 @@ pub(crate) fn source_for(target: SocketAddr) -> io::Result<Option<IpAddr>> {
     Ok(source.ok().map(|source| source.ip()))
 }
 
-/// A link-local IPv6 group can only be bound on one interface. This takes the first one that leads to other hosts.
+/// A link-local IPv6 group can only be bound on one interface. This takes the first one that leads
+/// to other hosts.
 pub(crate) fn with_zone(mut group: SocketAddr) -> SocketAddr {
     if let SocketAddr::V6(group) = &mut group {
         let usable = |found: &ScannedAddress| {

@@ -1,7 +1,8 @@
 //! The driver: it owns the socket and the clock, and makes the system calls that the
 //! [`Node`](native_gossip_core::Node) asks for.
 //!
-//! One thread calls [`Driver::serve`] again and again. All others talk to it through its [`Handle`].
+//! One thread calls [`Driver::serve`] again and again. All others talk to it through its
+//! [`Handle`].
 
 mod clock;
 mod driver;

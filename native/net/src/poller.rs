@@ -1,6 +1,7 @@
 //! Sleeping until there are packets, interface changes or commands.
 //!
-//! By mio, as `polling` registers sockets by an unsafe function, and this workspace forbids unsafe code.
+//! By mio, as `polling` registers sockets by an unsafe function, and this workspace forbids unsafe
+//! code.
 
 use std::{
     io,
@@ -18,7 +19,8 @@ const COMMAND: Token = Token(2);
 pub(crate) struct Poller {
     poll: Poll,
     events: Events,
-    /// Owned here, so that its descriptor closes with the loop, not when the BEAM collects the last reference to that.
+    /// Owned here, so that its descriptor closes with the loop, not when the BEAM collects the last
+    /// reference to that.
     waker: Arc<Waker>,
 }
 

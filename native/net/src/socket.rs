@@ -12,11 +12,12 @@ use native_gossip_core::{NetworkConfig, event::SocketStep};
 
 use crate::sys;
 
-/// Room for heartbeats that arrive between two slices. With the 8 KiB of `gen_udp`, half of 100,000 a second in bursts of
-/// 64 are lost.
+/// Room for heartbeats that arrive between two slices. With the 8 KiB of `gen_udp`, half of 100,000
+/// a second in bursts of 64 are lost.
 const RECEIVE_BUFFER: usize = 1 << 20;
 
-/// Packets to hosts that don't answer ARP wait in it for 3 s. Linux grants 213 KB, and counts each packet twice.
+/// Packets to hosts that don't answer ARP wait in it for 3 s. Linux grants 213 KB, and counts each
+/// packet twice.
 const SEND_BUFFER: usize = 1 << 18;
 
 /// Opens the socket that receives, which has joined no group yet.
@@ -34,8 +35,8 @@ pub(crate) fn open(
     Ok(UdpSocket::from_std(socket.into()))
 }
 
-/// Opens the socket that calls seeds and subnets. The system chooses its port: with that of the other socket, it could take packets
-/// away from it.
+/// Opens the socket that calls seeds and subnets. The system chooses its port: with that of the
+/// other socket, it could take packets away from it.
 pub(crate) fn open_for_calls(config: &NetworkConfig) -> io::Result<std::net::UdpSocket> {
     let address = SocketAddr::new(config.if_addr, 0);
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
@@ -53,8 +54,9 @@ pub(crate) fn open_for_calls(config: &NetworkConfig) -> io::Result<std::net::Udp
 
 /// Lets several nodes on a host share the port, also with the stock strategy.
 ///
-/// On Linux, SO_REUSEADDR is enough. With SO_REUSEPORT, the kernel (seen on 6.18) gives each multicast packet to only one
-/// of the sockets, chosen by a hash of the addresses, even if that one hasn't joined the group.
+/// On Linux, SO_REUSEADDR is enough. With SO_REUSEPORT, the kernel (seen on 6.18) gives each
+/// multicast packet to only one of the sockets, chosen by a hash of the addresses, even if that one
+/// hasn't joined the group.
 fn share_port(socket: &Socket) -> Result<(), (SocketStep, io::Error)> {
     attempt(SocketStep::ReuseAddress, socket.set_reuse_address(true))?;
     #[cfg(all(unix, not(any(target_os = "linux", target_os = "solaris", target_os = "illumos"))))]
@@ -62,16 +64,19 @@ fn share_port(socket: &Socket) -> Result<(), (SocketStep, io::Error)> {
     Ok(())
 }
 
-/// Sets options without which heartbeats still arrive. Some kernels and sandboxes don't know all of them.
+/// Sets options without which heartbeats still arrive. Some kernels and sandboxes don't know all of
+/// them.
 fn set_extras(socket: &Socket, config: &NetworkConfig) {
     let ttl = config.multicast_ttl.into();
     let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER);
     let _ = socket.set_send_buffer_size(SEND_BUFFER);
     sys::prepare(socket, config.multicast_addr);
-    // Without joining, the stock strategy still hears groups that the host is in, such as 224.0.0.1.
+    // Without joining, the stock strategy still hears groups that the host is in, such as
+    // 224.0.0.1.
     #[cfg(target_os = "linux")]
     let _ = config.broadcast_only.then(|| socket.set_multicast_all_v4(true));
-    // Multicast packets loop back, so that nodes on the same host hear each other, and each node hears itself.
+    // Multicast packets loop back, so that nodes on the same host hear each other, and each node
+    // hears itself.
     match config.multicast_addr {
         IpAddr::V4(_) => {
             let _ = socket.set_broadcast(true);

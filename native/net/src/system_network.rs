@@ -25,8 +25,8 @@ pub(crate) struct SystemNetwork {
     socket: Option<UdpSocket>,
     /// Opened for the first call.
     call_socket: Option<std::net::UdpSocket>,
-    /// Closed by the first change that it reports, and opened again by the next scan. So however many changes there are
-    /// until then, they end one sleep.
+    /// Closed by the first change that it reports, and opened again by the next scan. So however
+    /// many changes there are until then, they end one sleep.
     interface_monitor: Option<InterfaceMonitor>,
     have_interfaces_changed: bool,
 }
@@ -93,8 +93,8 @@ impl Network for SystemNetwork {
         self.open_at(self.config.bind_address())
     }
 
-    /// A socket that is bound to the group or the broadcast address only gets what is sent there. Where that can't be done,
-    /// it takes another port, and hears nothing.
+    /// A socket that is bound to the group or the broadcast address only gets what is sent there.
+    /// Where that can't be done, it takes another port, and hears nothing.
     fn open_aside(&mut self) -> Result<(), (SocketStep, SystemError)> {
         // This reports a wrong `if_addr` or a port that is taken, as a node would.
         self.open()?;

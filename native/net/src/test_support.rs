@@ -1,4 +1,5 @@
-//! What tests with sockets can't take for granted: that a port stays free, and that a datagram has arrived.
+//! What tests with sockets can't take for granted: that a port stays free, and that a datagram has
+//! arrived.
 
 use std::{
     mem,
@@ -24,7 +25,8 @@ pub(crate) fn free_port() -> u16 {
     PORTS.into_iter().find_map(reserve).expect("a free port")
 }
 
-/// Waits until the loopback has delivered what was sent before, by sending one more datagram through its queue.
+/// Waits until the loopback has delivered what was sent before, by sending one more datagram
+/// through its queue.
 pub(crate) fn flush_loopback() {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a socket");
     socket.set_read_timeout(Some(DEADLINE)).expect("set");

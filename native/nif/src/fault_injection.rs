@@ -1,4 +1,5 @@
-//! Panics on demand, for `test/native_gossip/native/panic_test.exs`. Other builds don't have the feature `fault_injection`.
+//! Panics on demand, for `test/native_gossip/native/panic_test.exs`. Other builds don't have the
+//! feature `fault_injection`.
 
 use native_gossip_core::NodeName;
 

@@ -24,8 +24,8 @@ pub(crate) fn loops() -> usize {
     Arc::strong_count(&OPEN) - 1
 }
 
-/// A loop closes when its owner ends, the process that opened it. Another process that serves it must be linked to the
-/// owner.
+/// A loop closes when its owner ends, the process that opened it. Another process that serves it
+/// must be linked to the owner.
 pub(crate) struct GossipLoop {
     /// `None` once it is closed. The driver is dropped before the clone of [`OPEN`].
     driver: Mutex<Option<(Driver, Arc<()>)>>,

@@ -1,5 +1,8 @@
 defmodule NativeGossip.Cluster.Application.ConsoleTest do
-  @moduledoc "A console without the child, on the first of three hosts. It can't reach the epmd of the other two."
+  @moduledoc """
+  A console without the child, on the first of three hosts. It can't reach the epmd of the other
+  two.
+  """
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
   alias NativeGossip.Dev.{Await, Beam, Lan}

@@ -3,7 +3,10 @@ for carrier <- [:tcp, :tls] do
               NativeGossip.Cluster.Application.LikePlainErlangTest,
               String.upcase("#{carrier}")
             ) do
-    @moduledoc "Everyday actions have the same outcomes, and deliver the same messages, with the child as without it."
+    @moduledoc """
+    Everyday actions have the same outcomes, and deliver the same messages, with the child as
+    without it.
+    """
     use NativeGossip.Test.LanCase
 
     alias NativeGossip.Dev.Everyday

@@ -1,5 +1,8 @@
 defmodule NativeGossip.Cluster.Application.MnesiaTest do
-  @moduledoc "Two hosts without DNS, on which epmd's port is closed. They have one table on disk and one in RAM."
+  @moduledoc """
+  Two hosts without DNS, on which epmd's port is closed. They have one table on disk and one in
+  RAM.
+  """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}

@@ -1,5 +1,7 @@
 defmodule NativeGossip.Cluster.Application.SigtermTest do
-  @moduledoc "A node that gets SIGTERM stops, and works until it has. Erlang's ticks never time out here."
+  @moduledoc """
+  A node that gets SIGTERM stops, and works until it has. Erlang's ticks never time out here.
+  """
   use ExUnit.CaseTemplate
 
   alias NativeGossip.Dev.{Beam, Inside, Lan, Mesh, Tls}

@@ -1,5 +1,7 @@
 defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
-  @moduledoc "Before `Await` fails a start, it logs what a running node would only say later, or as an info."
+  @moduledoc """
+  Before `Await` fails a start, it logs what a running node would only say later, or as an info.
+  """
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
@@ -23,7 +25,8 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
     Beam.call(beam, NativeGossip.Await, :start_link, [options])
   end
 
-  # On a busy machine, the time for an explanation may run out. So this fails the start until the last warnings match.
+  # On a busy machine, the time for an explanation may run out. So this fails the start until the
+  # last warnings match.
   defp await_cause(beam, pattern, options \\ []) do
     fail = fn ->
       assert {:error, {:cluster_incomplete, _seen}} = await_child(beam, options)

@@ -28,7 +28,8 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
   test "the manual opens a firewall for connections first, and then for heartbeats", %{
     network: network
   } do
-    # Dials to the walled node hang. If one timed out just as another got through, `global` would cut a connection.
+    # Dials to the walled node hang. If one timed out just as another got through, `global` would
+    # cut a connection.
     flags = ~w(-kernel net_setuptime 120) ++ Firewall.pinned_ports()
     join = &(&1 |> Lan.room(args: flags) |> Lan.child(port: 4000, heartbeat_interval: 300))
 

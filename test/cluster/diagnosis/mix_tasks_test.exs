@@ -1,5 +1,8 @@
 defmodule NativeGossip.Cluster.Diagnosis.MixTasksTest do
-  @moduledoc "Both tasks beside a healthy cluster of the README's children, with default names that no DNS knows."
+  @moduledoc """
+  Both tasks beside a healthy cluster of the README's children, with default names that no DNS
+  knows.
+  """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Lan, Mesh}

@@ -1,5 +1,8 @@
 defmodule NativeGossip.Cluster.Diagnosis.SameFindingEverywhereTest.Assertions do
-  @moduledoc "For a fault between real hosts, log, status, doctor and map give the same code and the same sentence."
+  @moduledoc """
+  For a fault between real hosts, log, status, doctor and map give the same code and the same
+  sentence.
+  """
   import ExUnit.Assertions
 
   alias NativeGossip.Dev.{Await, Beam}
@@ -143,7 +146,8 @@ defmodule NativeGossip.Cluster.Diagnosis.SameFindingEverywhereTest.Pair do
   alias NativeGossip.Dev.{Await, Lan}
   alias NativeGossip.Dev.Network.Filter
 
-  # In each round, `global` may cut only one of the pair. The other nodes lose a connection every time.
+  # In each round, `global` may cut only one of the pair. The other nodes lose a connection every
+  # time.
   test "if two nodes don't even hear each other, the others name that pair, once", context do
     [first, second | _] = hosts = Enum.map(1..4, &Lan.host(context.network, &1))
     Filter.block_tcp(first, second)

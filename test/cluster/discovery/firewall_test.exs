@@ -1,5 +1,7 @@
 defmodule NativeGossip.Cluster.Discovery.FirewallTest do
-  @moduledoc "The manual's rules, on hosts that drop all else in both directions, and on hosts that accept it."
+  @moduledoc """
+  The manual's rules, on hosts that drop all else in both directions, and on hosts that accept it.
+  """
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Namespace}
@@ -136,7 +138,8 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
       assert reached(visitor, @stranger, @target, ports) == [22]
       assert reached(visitor, @ipv6_stranger, @ipv6_target, ports) == [22]
 
-      # The packet of the cluster's network is sent last, so the others have had their chance when it arrives.
+      # The packet of the cluster's network is sent last, so the others have had their chance when
+      # it arrives.
       for {from, to} <- [
             {@stranger, @target},
             {@ipv6_stranger, @ipv6_target},

@@ -120,8 +120,8 @@ defmodule NativeGossip.Cluster.Discovery.SeedsTest do
     Beam.call(beam, :erlang, :send, [seeds, :round])
   end
 
-  # Written into the same file: another one in its place would not be seen. With `:read` it isn't truncated, so no
-  # lookup finds it empty. All addresses have the same length.
+  # Written into the same file: another one in its place would not be seen. With `:read` it isn't
+  # truncated, so no lookup finds it empty. All addresses have the same length.
   defp lead(file, address),
     do: File.write!(file, "127.0.0.1 localhost\n#{address} app.test\n", [:read])
 end

@@ -54,7 +54,8 @@ defmodule NativeGossip.Cluster.Discovery.SeparateClustersTest do
     [stranger, first, second] = Lan.beams(network, 1..3)
     Lan.join(stranger, secret: "another " <> @secret, heartbeat_interval: 10)
 
-    # The peer has three seconds to be heard, and a start may take longer. So it is ready, but silent.
+    # The peer has three seconds to be heard, and a start may take longer. So it is ready, but
+    # silent.
     Lan.join(second, secret: @secret)
     strategy = Beam.call(second, Inside, :strategy, [:lan])
     loop = Beam.call(second, Topology, :part, [strategy, NativeGossip.Topology.Loop])
@@ -92,7 +93,8 @@ defmodule NativeGossip.Cluster.Discovery.SeparateClustersTest do
     for beam <- others, do: Beam.call(leaving, Node, :disconnect, [beam.name])
     Mesh.await(others)
 
-    # A node that was dialled before it heard the other one finds out later that they are connected.
+    # A node that was dialled before it heard the other one finds out later that they are
+    # connected.
     connected = fn beam ->
       for peer <- Beam.call(beam, NativeGossip, :peers, [:lan]),
           peer.state == :connected,
@@ -118,7 +120,8 @@ defmodule NativeGossip.Cluster.Discovery.SeparateClustersTest do
     Mesh.await(beams)
   end
 
-  # How many heartbeats a node sends until it has heard four more of the others, which takes seconds.
+  # How many heartbeats a node sends until it has heard four more of the others, which takes
+  # seconds.
   defp sent_meanwhile(beam) do
     before = Lan.counters(beam)
 

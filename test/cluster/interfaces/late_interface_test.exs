@@ -8,7 +8,8 @@ defmodule NativeGossip.Cluster.Interfaces.LateInterfaceTest do
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
   alias NativeGossip.Dev.Network.Interface
 
-  # In ms. None is due in this test: what connects is a heartbeat that the new interface brought forward.
+  # In ms. None is due in this test: what connects is a heartbeat that the new interface brought
+  # forward.
   @interval 3_600_000
 
   @of_any %{config: [], told: ["[loopback_only]"]}

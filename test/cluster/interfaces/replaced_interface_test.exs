@@ -16,7 +16,8 @@ defmodule NativeGossip.Cluster.Interfaces.ReplacedInterfaceTest do
          %{network: network} do
       {host, [witness, struck] = beams} = pair(network)
 
-      # No other heartbeat of the struck node is due in this test than those that the new interface brings forward.
+      # No other heartbeat of the struck node is due in this test than those that the new
+      # interface brings forward.
       Lan.join(witness, heartbeat_interval: 500)
       Lan.join(struck, heartbeat_interval: 3_600_000)
       Mesh.await(beams)

@@ -1,5 +1,8 @@
 defmodule NativeGossip.Cluster.Interfaces.SharedNetworksTest do
-  @moduledoc "The child finds its peers on every network that it shares with them, with default names and no DNS."
+  @moduledoc """
+  The child finds its peers on every network that it shares with them, with default names and no
+  DNS.
+  """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}

@@ -1,5 +1,8 @@
 defmodule NativeGossip.Cluster.Migration.RolloutTest do
-  @moduledoc "The steps of `docs/upgrading.md` and `docs/changing.md`, on three hosts without DNS. There is never a second singleton."
+  @moduledoc """
+  The steps of `docs/upgrading.md` and `docs/changing.md`, on three hosts without DNS. There is
+  never a second singleton.
+  """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
@@ -9,7 +12,8 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
   @child {NativeGossip, cluster: "my_app", secret: @secret}
   @old [strategy: NativeGossip.Strategy, config: [secret: @secret, authentication: :required]]
 
-  # It stands in for dns_cluster and libcluster's Kubernetes strategies, which dial the addresses of a service.
+  # It stands in for dns_cluster and libcluster's Kubernetes strategies, which dial the addresses
+  # of a service.
   @hosts Enum.map(1..3, &:"app@10.77.0.#{&1}")
   @by_dns {Cluster.Supervisor,
            [[dns: [strategy: Cluster.Strategy.Epmd, config: [hosts: @hosts]]]]}

@@ -54,7 +54,8 @@ defmodule NativeGossip.Cluster.Migration.StockNodesTest do
     end
   end
 
-  # Only the copies that it asks for can help, since scheduled heartbeats are rare and `unsigned` lasts for two minutes.
+  # Only the copies that it asks for can help, since scheduled heartbeats are rare and `unsigned`
+  # lasts for two minutes.
   for ending <- [:goodbye, :crash] do
     test "a node that is rolled back after a #{ending} is back at once", %{network: network} do
       hosts = Enum.map(1..3, &Lan.host(network, &1))

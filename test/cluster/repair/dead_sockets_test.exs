@@ -3,7 +3,10 @@ for carrier <- [:tcp, :tls] do
               NativeGossip.Cluster.Repair.DeadSocketsTest,
               String.upcase("#{carrier}")
             ) do
-    @moduledoc "Nothing waits for a socket that holds data for a host that is gone. Erlang's ticks never time out here."
+    @moduledoc """
+    Nothing waits for a socket that holds data for a host that is gone. Erlang's ticks never time
+    out here.
+    """
     use NativeGossip.Test.LanCase
 
     alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Network, Patience, Tls}

@@ -1,5 +1,8 @@
 defmodule NativeGossip.Cluster.Repair.NewAddressTest do
-  @moduledoc "A host gets a new address. Erlang's ticks would take a minute to notice, which no test here waits for."
+  @moduledoc """
+  A host gets a new address. Erlang's ticks would take a minute to notice, which no test here
+  waits for.
+  """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}

@@ -1,5 +1,8 @@
 defmodule NativeGossip.Cluster.Repair.OptionTest.Case do
-  @moduledoc "Each value of `repair` has its own pair of nodes on the same two hosts, so one fault hits them all."
+  @moduledoc """
+  Each value of `repair` has its own pair of nodes on the same two hosts, so one fault hits them
+  all.
+  """
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
 

@@ -1,5 +1,7 @@
 defmodule NativeGossip.Cluster.Repair.WithoutTcpInfoTest do
-  @moduledoc "A preloaded library shortens TCP_INFO as qemu does, and takes SO_DOMAIN away, which macOS lacks."
+  @moduledoc """
+  A preloaded library shortens TCP_INFO as qemu does, and takes SO_DOMAIN away, which macOS lacks.
+  """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Network, Patience}

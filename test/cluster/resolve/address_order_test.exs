@@ -1,5 +1,7 @@
 defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
-  @moduledoc "Where a peer is dialled if its name and its heartbeats disagree. Only host 1 can dial."
+  @moduledoc """
+  Where a peer is dialled if its name and its heartbeats disagree. Only host 1 can dial.
+  """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
@@ -21,7 +23,8 @@ defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
     }
   end
 
-  # If two nodes dial each other at once, Erlang drops the attempt of the lesser name. So host 1 has the greatest.
+  # If two nodes dial each other at once, Erlang drops the attempt of the lesser name. So host 1
+  # has the greatest.
   defp start(host, args \\ [], options \\ []) do
     host_name = if host.number == 1, do: "room9", else: "room#{host.number}"
 
@@ -34,7 +37,8 @@ defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
     Beam.call(beam, NativeGossip.Topology.Distribution, :remote_address, [peer.name])
   end
 
-  # An attempt that is under way may be past its first address. The strategy monitors the task of each one.
+  # An attempt that is under way may be past its first address. The strategy monitors the task of
+  # each one.
   defp between_attempts(beam, function) do
     [lan: strategy] = Beam.call(beam, NativeGossip, :topologies, [])
     :ok = Beam.call(beam, :sys, :suspend, [strategy])

@@ -38,7 +38,8 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
        context do
     %{there: there, one: one, other: other} = pair(context)
 
-    # Only a goodbye surely marks it as gone: the last heartbeat of a killed node may be read after its loss.
+    # Only a goodbye surely marks it as gone: the last heartbeat of a killed node may be read
+    # after its loss.
     Await.until("it is heard", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
 
     # A strategy that stops only waits 80 ms for its goodbye to be sent.

@@ -1,5 +1,7 @@
 defmodule NativeGossip.Cluster.Resolve.IntroductionTest do
-  @moduledoc "When `global` introduces two nodes with TLS, the lesser name waits for the other's dial."
+  @moduledoc """
+  When `global` introduces two nodes with TLS, the lesser name waits for the other's dial.
+  """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Tls}

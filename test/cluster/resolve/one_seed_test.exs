@@ -1,5 +1,8 @@
 defmodule NativeGossip.Cluster.Resolve.OneSeedTest do
-  @moduledoc "Only unicast passes, and all nodes have the same seed. There is no DNS, and epmd's port is closed."
+  @moduledoc """
+  Only unicast passes, and all nodes have the same seed. There is no DNS, and epmd's port is
+  closed.
+  """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}

@@ -1,5 +1,7 @@
 defmodule NativeGossip.Cluster.Resolve.WithoutEpmdTest do
-  @moduledoc "Nodes with default names on hosts that have no DNS, and whose firewalls drop epmd's port."
+  @moduledoc """
+  Nodes with default names on hosts that have no DNS, and whose firewalls drop epmd's port.
+  """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Beam, Lan, Mesh}

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Cluster.Secrets.WrongClocksTest do
   @moduledoc """
-  Nodes with wrong clocks that require signatures take each other, and say so
-  once. The clock of one BEAM is set by faketime; monotonic clocks are left alone, as a step of the wall clock does.
+  Nodes with wrong clocks that require signatures take each other, and say so once. The clock of
+  one BEAM is set by faketime; monotonic clocks are left alone, as a step of the wall clock does.
   """
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.faketime()
 

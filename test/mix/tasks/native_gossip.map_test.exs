@@ -1,7 +1,7 @@
 defmodule Mix.Tasks.NativeGossip.MapTest do
   @moduledoc """
-  Real nodes on the loopback: two with a strategy, one without native_gossip, one that is stopped. Asked from within,
-  and by `mix native_gossip.map` from outside.
+  Real nodes on the loopback: two with a strategy, one without native_gossip, one that is stopped.
+  Asked from within, and by `mix native_gossip.map` from outside.
   """
   use ExUnit.Case, async: true
 

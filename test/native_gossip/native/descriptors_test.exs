@@ -1,6 +1,7 @@
 defmodule NativeGossip.Native.DescriptorsTest do
   @moduledoc """
-  What is said where the system gives a BEAM no more file descriptors, of which a loop needs two to begin with.
+  What is said where the system gives a BEAM no more file descriptors, of which a loop needs two
+  to begin with.
   """
   use ExUnit.Case, async: true
 

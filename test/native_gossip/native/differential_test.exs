@@ -94,8 +94,8 @@ defmodule NativeGossip.Native.DifferentialTest do
     report("nodes started under #{count} names; not under #{min(count, length(refused))} others")
   end
 
-  # A longer name does not fit into the atom that we send; and OTP's pattern, which ends in `$`, lets
-  # one newline through.
+  # A longer name does not fit into the atom that we send; and OTP's pattern, which ends in `$`,
+  # lets one newline through.
   defp startable_and_refused?(name), do: byte_size(name) > 255 or String.ends_with?(name, "\n")
 
   # A node that does not listen needs no epmd and no address: what is left is the rule of names.
@@ -130,7 +130,8 @@ defmodule NativeGossip.Native.DifferentialTest do
   defp differs?(packet, secret, {:node, name}) do
     case ReferencePeer.decode(packet, secret) do
       {:ok, node} -> Atom.to_string(node) != name
-      # Further keys are only skipped, so their values may be invalid, like a pid that no node has.
+      # Further keys are only skipped, so their values may be invalid, like a pid that no node
+      # has.
       {:error, _} -> not further_keys?(ReferencePeer.unseal(packet, secret))
     end
   end

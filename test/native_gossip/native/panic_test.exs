@@ -2,9 +2,10 @@ defmodule NativeGossip.Native.PanicTest do
   @moduledoc """
   Panics inside the NIFs.
 
-  The library that users get has no way to be made to panic. So another one is built, from the same
-  sources with the cargo feature `fault_injection`, and only loaded by the VMs of this test: there a node called `panic-serve@…` makes the loop panic in the middle of its
-  work, its lock held, and a report on one called `panic-report@…` the NIF that takes the report.
+  The library that users get has no way to be made to panic. So another one is built, from the
+  same sources with the cargo feature `fault_injection`, and only loaded by the VMs of this test:
+  there a node called `panic-serve@…` makes the loop panic in the middle of its work, its lock
+  held, and a report on one called `panic-report@…` the NIF that takes the report.
 
   `PANICS` is how often (20).
   """

@@ -1,9 +1,10 @@
 defmodule NativeGossip.Native.SignedVectorsTest do
   @moduledoc """
-  Two implementations of the trailer that know nothing of each other: `NativeGossip.Test.SignedHeartbeat` and
-  the core, by its example `decode`.
+  Two implementations of the trailer that know nothing of each other:
+  `NativeGossip.Test.SignedHeartbeat` and the core, by its example `decode`.
 
-  After a change of the vectors `WRITE_VECTORS=1` writes the file that `native/core/tests/packets.rs` reads.
+  After a change of the vectors `WRITE_VECTORS=1` writes the file that
+  `native/core/tests/packets.rs` reads.
   """
   use ExUnit.Case, async: true
 

@@ -1,5 +1,8 @@
 defmodule NativeGossip.Output.LegacyResultsTest do
-  @moduledoc "During a rolling upgrade, a node prints what an older one returns. `dev/record_results.exs` made the recordings."
+  @moduledoc """
+  During a rolling upgrade, a node prints what an older one returns. `dev/record_results.exs` made
+  the recordings.
+  """
   use ExUnit.Case, async: true
 
   alias NativeGossip.{ClusterMap, Finding, Peer, Status}

@@ -1,5 +1,7 @@
 defmodule NativeGossip.Repair.GlobalGuardTest.Case do
-  @moduledoc "The guard takes seconds to act, so its tests are in several modules, which run concurrently."
+  @moduledoc """
+  The guard takes seconds to act, so its tests are in several modules, which run concurrently.
+  """
   use ExUnit.CaseTemplate
 
   alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Lan}

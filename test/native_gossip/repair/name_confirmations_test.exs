@@ -1,5 +1,8 @@
 defmodule NativeGossip.Repair.NameConfirmationsTest.Case do
-  @moduledoc "What `Await` promises about `global`'s names. A repair takes seconds, so several modules run concurrently."
+  @moduledoc """
+  What `Await` promises about `global`'s names. A repair takes seconds, so several modules run
+  concurrently.
+  """
   use ExUnit.CaseTemplate
 
   alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Lan, OsProcess}
@@ -25,7 +28,8 @@ defmodule NativeGossip.Repair.NameConfirmationsTest.Case do
     Global.await_sync([owner, third])
     :yes = Global.register(owner, :singleton)
 
-    # A check has half a second to find frozen peers. On a busy machine, loading these modules could use that up.
+    # A check has half a second to find frozen peers. On a busy machine, loading these modules
+    # could use that up.
     modules = [NameExchange, Otp, Otp.Global, Task.Supervised]
     :ok = Beam.call(new, :code, :ensure_modules_loaded, [modules])
 

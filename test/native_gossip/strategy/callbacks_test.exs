@@ -1,5 +1,8 @@
 defmodule NativeGossip.Strategy.CallbacksTest do
-  @moduledoc "Outside a release, a module is only loaded when it is called. libcluster checks a callback before that."
+  @moduledoc """
+  Outside a release, a module is only loaded when it is called. libcluster checks a callback
+  before that.
+  """
   use ExUnit.Case, async: true
 
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}

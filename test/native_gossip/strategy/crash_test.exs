@@ -1,6 +1,7 @@
 defmodule NativeGossip.Strategy.CrashTest do
   @moduledoc """
-  What goes wrong around a strategy in a running system, and may not end it or give the secret away.
+  What goes wrong around a strategy in a running system, and may not end it or give the secret
+  away.
   """
   use ExUnit.Case
 
@@ -40,7 +41,8 @@ defmodule NativeGossip.Strategy.CrashTest do
     }
   end
 
-  # Linked to the test, with no supervisor between them whose reports would show its own arguments.
+  # Linked to the test, with no supervisor between them whose reports would show its own
+  # arguments.
   defp start(state \\ state()) do
     Process.flag(:trap_exit, true)
     {:ok, strategy} = Strategy.start_link([state])

@@ -1,5 +1,7 @@
 defmodule NativeGossip.Strategy.RequiredSignaturesTest do
-  @moduledoc "Where signatures are required, all else is refused, each under its name, and makes no atom."
+  @moduledoc """
+  Where signatures are required, all else is refused, each under its name, and makes no atom.
+  """
   use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.Dev.Await
@@ -229,8 +231,8 @@ defmodule NativeGossip.Strategy.RequiredSignaturesTest do
     refute_received {:line, _, "[clock]" <> _}
   end
 
-  # By one who has no secret, one who has another, one who knows the AES key alone, and one who changes what he
-  # has recorded; sealed or plain.
+  # By one who has no secret, one who has another, one who knows the AES key alone, and one who
+  # changes what he has recorded; sealed or plain.
   defp forgery(number) do
     name = "forged#{number}@10.0.0.7"
     seal? = rem(number, 2) == 0

@@ -1,5 +1,8 @@
 defmodule NativeGossip.Strategy.RunningNodeTest do
-  @moduledoc "What happens to a node while a strategy runs in it: its code is replaced, and its name comes and goes."
+  @moduledoc """
+  What happens to a node while a strategy runs in it: its code is replaced, and its name comes and
+  goes.
+  """
   use ExUnit.Case, async: true
 
   @moduletag :slow
@@ -96,8 +99,8 @@ defmodule NativeGossip.Strategy.RunningNodeTest do
 
   defp send_in(beam, pid, message), do: Beam.call(beam, :erlang, :send, [pid, message])
 
-  # The same module with one function more. Code that is the same is not enough: a process may then
-  # keep an anonymous function of the old one.
+  # The same module with one function more. Code that is the same is not enough: a process may
+  # then keep an anonymous function of the old one.
   defp changed(module) do
     {file, binary} = original(module)
     {:ok, {_, [debug_info: debug_info]}} = :beam_lib.chunks(binary, [:debug_info])

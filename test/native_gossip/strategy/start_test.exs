@@ -84,8 +84,8 @@ defmodule NativeGossip.Strategy.StartTest do
     end
   end
 
-  # How many heartbeats were sent, once there were no more while a strategy of the same interval sent ten: five
-  # of the longest gaps, and more than a burst.
+  # How many heartbeats were sent, once there were no more while a strategy of the same interval
+  # sent ten: five of the longest gaps, and more than a burst.
   defp quiet(strategy, witness) do
     %{sent: sent} = NativeGossip.counters(strategy)
     ten = NativeGossip.counters(witness).sent + 10

@@ -1,5 +1,8 @@
 defmodule NativeGossip.Project.Package.DependencyTest do
-  @moduledoc "A project that has fetched the package. Mix compiles such a dependency only once, as one from Hex."
+  @moduledoc """
+  A project that has fetched the package. Mix compiles such a dependency only once, as one from
+  Hex.
+  """
   use ExUnit.Case, async: true
 
   alias NativeGossip.Test.Release

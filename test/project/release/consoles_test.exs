@@ -1,5 +1,8 @@
 defmodule NativeGossip.Project.Release.ConsolesTest do
-  @moduledoc "Consoles with the manual's flags attach, and don't listen. `encryption_test.exs` has those with TLS."
+  @moduledoc """
+  Consoles with the manual's flags attach, and don't listen. `encryption_test.exs` has those with
+  TLS.
+  """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.Lan

@@ -1,6 +1,8 @@
 for way <- [:topology, :child] do
   defmodule Module.concat(NativeGossip.Project.Release.DeployingTest, Macro.camelize("#{way}")) do
-    @moduledoc "A new project, made from the text of the README and of Deploying, on two hosts without DNS."
+    @moduledoc """
+    A new project, made from the text of the README and of Deploying, on two hosts without DNS.
+    """
     use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
     alias NativeGossip.Dev.Lan

@@ -1,6 +1,7 @@
 defmodule NativeGossip.Project.Release.DiscoveryTest do
   @moduledoc """
-  A project that depends on this one makes releases, and they find each other however they are run.
+  A project that depends on this one makes releases, and they find each other however they are
+  run.
   """
   use ExUnit.Case, async: true
 

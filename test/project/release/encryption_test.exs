@@ -1,5 +1,7 @@
 defmodule NativeGossip.Project.Release.EncryptionTest do
-  @moduledoc "The recipe of `docs/encryption.md`, as it stands there, in a release on several hosts."
+  @moduledoc """
+  The recipe of `docs/encryption.md`, as it stands there, in a release on several hosts.
+  """
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Beam, Lan, Namespace, OsProcess}
@@ -179,7 +181,8 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
       String.to_integer(String.trim(answer))
     end
 
-    # If the release can't boot, this shows why. A daemon would print nothing, and heart would restart it forever.
+    # If the release can't boot, this shows why. A daemon would print nothing, and heart would
+    # restart it forever.
     Release.signal(boot(context, host), "KILL")
 
     {_, 0} = run(context, host, context.pem, ["daemon"])

@@ -1,5 +1,7 @@
 defmodule NativeGossip.Project.Release.FailedStartTest do
-  @moduledoc "A release with the manual's `Await` for singletons, on a host whose seed is behind a firewall."
+  @moduledoc """
+  A release with the manual's `Await` for singletons, on a host whose seed is behind a firewall.
+  """
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
   alias NativeGossip.Dev.Lan

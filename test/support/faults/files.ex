@@ -5,8 +5,8 @@ defmodule NativeGossip.Test.Faults.Files do
   alias NativeGossip.Dev.Await
 
   @doc """
-  Holds `count` dirty IO schedulers at once, calls `function`, lets go of them, and returns what it
-  returned.
+  Holds `count` dirty IO schedulers at once, calls `function`, lets go of them, and returns what
+  it returned.
 
   Who opens a FIFO for reading is kept in the kernel until somebody opens it for writing.
   """

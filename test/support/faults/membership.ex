@@ -5,8 +5,8 @@ defmodule NativeGossip.Test.Faults.Membership do
   alias NativeGossip.Dev.OsProcess
 
   @doc """
-  Takes the membership of a group from every UDP socket of this BEAM that is bound to `port`; returns
-  from how many.
+  Takes the membership of a group from every UDP socket of this BEAM that is bound to `port`;
+  returns from how many.
   """
   @spec leave(:inet.port_number(), :inet.ip4_address()) :: non_neg_integer
   def leave(port, group) do
@@ -15,8 +15,8 @@ defmodule NativeGossip.Test.Faults.Membership do
     descriptors = OsProcess.udp_descriptors(os_pid, port)
     caller = self()
 
-    # Erlang's copies of the descriptors are kept: before it closes a socket it makes it a blocking
-    # one, and that would hold for the owner's descriptor too.
+    # Erlang's copies of the descriptors are kept: before it closes a socket it makes it a
+    # blocking one, and that would hold for the owner's descriptor too.
     spawn(fn ->
       sockets =
         for descriptor <- descriptors do

@@ -24,8 +24,8 @@ defmodule NativeGossip.Test.Faults.Opens do
   end
 
   @doc """
-  Opens `times` loops that are never served, in a process that lives on, and lets the collector have
-  them. The most that there were at once is returned.
+  Opens `times` loops that are never served, in a process that lives on, and lets the collector
+  have them. The most that there were at once is returned.
   """
   @spec abandon(keyword, pos_integer) :: pos_integer
   def abandon(config, times) do
@@ -45,8 +45,8 @@ defmodule NativeGossip.Test.Faults.Opens do
   end
 
   @doc """
-  Opens a loop in a process that ends, and waits until the loop is closed, though a reference to it
-  is held for good. The counters that it was closed with are returned.
+  Opens a loop in a process that ends, and waits until the loop is closed, though a reference to
+  it is held for good. The counters that it was closed with are returned.
   """
   @spec orphan(keyword) :: %{atom => non_neg_integer}
   def orphan(config) do

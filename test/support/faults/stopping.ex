@@ -1,10 +1,10 @@
 defmodule NativeGossip.Test.Faults.Stopping do
   @moduledoc """
-  A VM that runs an application with a topology on `GOSSIP_PORT`. It prints `ready` once the loop is inside its NIF,
-  then reads from stdin how to stop.
+  A VM that runs an application with a topology on `GOSSIP_PORT`. It prints `ready` once the loop
+  is inside its NIF, then reads from stdin how to stop.
 
-  It is an application, as whatever uses libcluster is: the VM stops its applications in order, and
-  kills what belongs to none of them only when the distribution has ended.
+  It is an application, as whatever uses libcluster is: the VM stops its applications in order,
+  and kills what belongs to none of them only when the distribution has ended.
   """
   use Application
 

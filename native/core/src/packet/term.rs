@@ -1,4 +1,5 @@
-//! As much of Erlang's external term format as it takes to read an atom, and to find the end of any other term.
+//! As much of Erlang's external term format as it takes to read an atom, and to find the end of any
+//! other term.
 
 use std::borrow::Cow;
 
@@ -51,7 +52,8 @@ pub(super) fn read_atom(bytes: &[u8]) -> Option<(Cow<'_, str>, &[u8])> {
 
 /// Returns what follows this many terms.
 ///
-/// Each term takes at least one byte, so the loop fails at the end of the packet, however large a forged count is.
+/// Each term takes at least one byte, so the loop fails at the end of the packet, however large a
+/// forged count is.
 pub(super) fn skip(mut bytes: &[u8], terms: usize, depth: usize) -> Option<&[u8]> {
     for _ in 0..terms {
         bytes = skip_one(bytes, depth)?;

@@ -1,7 +1,7 @@
 //! How long a node without connections holds back its dials, so that an older twin can speak up.
 //!
-//! A dial would push that twin out. A peer that connects to us ends the hold, because it wouldn't dial our name if it
-//! were connected to a twin.
+//! A dial would push that twin out. A peer that connects to us ends the hold, because it wouldn't
+//! dial our name if it were connected to a twin.
 
 use std::time::Duration;
 
@@ -24,7 +24,8 @@ impl Hold {
         self.until = self.until.max(now + HEAD_START);
     }
 
-    /// We have met an older node, which may be connected to our twin. Returns whether a hold begins.
+    /// We have met an older node, which may be connected to our twin. Returns whether a hold
+    /// begins.
     pub(super) fn begin_long(&mut self, now: Time) -> bool {
         if self.is_long_hold_spent {
             return false;
@@ -34,7 +35,8 @@ impl Hold {
         true
     }
 
-    /// A node has connected. If it isn't a known peer, it may just be a remote console, so a long hold can still follow.
+    /// A node has connected. If it isn't a known peer, it may just be a remote console, so a long
+    /// hold can still follow.
     pub(super) fn end(&mut self, is_peer: bool) {
         self.until = Time::ZERO;
         self.is_long_hold_spent |= is_peer;

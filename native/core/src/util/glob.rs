@@ -13,8 +13,8 @@ impl Glob {
 
     /// Whether the whole text matches.
     ///
-    /// After a mismatch, the last `*` takes one more character; no earlier `*` could do better. So the work is bounded by
-    /// the product of both lengths.
+    /// After a mismatch, the last `*` takes one more character; no earlier `*` could do better. So
+    /// the work is bounded by the product of both lengths.
     pub fn matches(&self, text: &str) -> bool {
         let mut pattern = self.0.chars().peekable();
         let mut text = text.chars();

@@ -9,7 +9,8 @@ use rand_core::Rng;
 
 /// A moment of the monotonic clock, which never runs backwards.
 ///
-/// It is stored as nanoseconds, because each peer holds a dozen moments and a `Duration` is twice as large.
+/// It is stored as nanoseconds, because each peer holds a dozen moments and a `Duration` is twice
+/// as large.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u64);
 

@@ -32,7 +32,8 @@ const SETUP_TIME: Duration = secs(7);
 enum Answer {
     /// They succeed within 300 ms.
     Connects,
-    /// They take this much of a CPU, which they share with the attempts in flight, and fail after [`SETUP_TIME`].
+    /// They take this much of a CPU, which they share with the attempts in flight, and fail after
+    /// [`SETUP_TIME`].
     Costs(Duration),
     /// They succeed, and the connection ends after 2 s.
     Breaks,

@@ -144,7 +144,8 @@ fn an_interface_that_fails_is_only_a_fault_if_none_works() {
     cluster.wait_for("neither is", secs(5), |cluster| faults(cluster) == 0);
 }
 
-/// All nodes are alike, so one whole node stands for each of them. It hears the broadcasts of the others.
+/// All nodes are alike, so one whole node stands for each of them. It hears the broadcasts of the
+/// others.
 #[test]
 fn ten_thousand_nodes_without_multicast_send_200_heartbeats_a_second_and_no_unicast() {
     const NODES: usize = 10_000;

@@ -22,8 +22,8 @@ const GAP: Duration = secs(5);
 /// Time until a node misses its own heartbeats: after a gap, two more and a burst.
 const ECHOES: Duration = secs(12);
 
-/// Time until a node whose peers are silent joins the group again: two and a half of the longest gaps, and one until
-/// the next heartbeat.
+/// Time until a node whose peers are silent joins the group again: two and a half of the longest
+/// gaps, and one until the next heartbeat.
 const SILENCE: Duration = millis(17_500);
 
 /// Waits until a node is a member of the group and has heard another one since.
@@ -192,7 +192,8 @@ fn a_switch_that_forgot_a_host_forwards_the_group_again() {
             settle(Cluster::on(vec![host.clone(); 3], &Config::default(), seed), seed);
         // Heartbeats that are sent to the host itself say nothing about the group.
         cluster.set_seeds(1, &[0]);
-        // Without a querier, a switch forgets a host 260 s after its last report. Others restart more often.
+        // Without a querier, a switch forgets a host 260 s after its last report. Others restart
+        // more often.
         for pause in [[260; 10], [30; 10]].as_flattened() {
             cluster.pass(secs(*pause));
             cluster.hosts[0].interfaces[ETH0].is_known_to_switch = false;

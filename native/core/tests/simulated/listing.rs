@@ -38,7 +38,8 @@ fn resolve_works_on_the_second_joined_interface_if_the_first_has_ipv6_privacy_ad
 
 #[test]
 fn resolve_takes_the_stand_in_from_the_interface_of_the_source() {
-    // As getifaddrs lists them: IPv4 first. The source of a packet to ff05::/16 or to a seed isn't link-local.
+    // As getifaddrs lists them: IPv4 first. The source of a packet to ff05::/16 or to a seed isn't
+    // link-local.
     let addresses =
         [(2, "10.0.0.2"), (3, "172.17.0.1"), (2, "fd77::2"), (2, "fe80::2"), (3, "fe80::3")];
     let network = NetworkConfig { multicast_addr: ip("ff05::4747"), ..Plan::default().network };

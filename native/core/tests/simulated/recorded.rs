@@ -1,4 +1,5 @@
-//! An attacker in the same network who records, drops, delays and resends signed heartbeats without knowing the secret.
+//! An attacker in the same network who records, drops, delays and resends signed heartbeats without
+//! knowing the secret.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// A node that accepts only signed heartbeats. Times are in milliseconds since the beginning of the test.
+/// A node that accepts only signed heartbeats. Times are in milliseconds since the beginning of the
+/// test.
 struct Node {
     engine: Engine<StdRng>,
     /// How far its clock is behind.
@@ -177,7 +179,8 @@ fn our_own_recordings_are_not_those_of_another_node_with_our_name() {
     }
 }
 
-/// An hour with three nodes that restart, whose heartbeats are dropped, delayed and resent at random.
+/// An hour with three nodes that restart, whose heartbeats are dropped, delayed and resent at
+/// random.
 #[test]
 fn random_attacks_keep_no_heartbeat_out_and_make_none_new_that_is_old() {
     for seed in 0..5 {
@@ -207,8 +210,8 @@ fn random_attacks_keep_no_heartbeat_out_and_make_none_new_that_is_old() {
     }
 }
 
-/// The first block of every sealed heartbeat has the same plaintext, and a further key hides the blocks that a splice
-/// garbles. Only recorded bytes are used, not the secret.
+/// The first block of every sealed heartbeat has the same plaintext, and a further key hides the
+/// blocks that a splice garbles. Only recorded bytes are used, not the secret.
 #[test]
 fn blocks_of_sealed_heartbeats_can_not_be_spliced_into_an_invented_name() {
     type Block = [u8; 16];

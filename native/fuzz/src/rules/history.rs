@@ -1,7 +1,7 @@
 //! Histories of one node: what it hears, sends and gets reported, in any order and at any time.
 //!
-//! The first byte of an input chooses the configuration. Each further byte is a step: its low three bits say of which
-//! kind, the others which of that kind.
+//! The first byte of an input chooses the configuration. Each further byte is a step: its low three
+//! bits say of which kind, the others which of that kind.
 
 use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 

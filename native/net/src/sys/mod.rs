@@ -1,16 +1,19 @@
 //! What depends on the system. `linux/` and `portable.rs` have the same functions and types:
 //!
-//! - `prepare(socket, group)`, before the bind: receive only from groups that this socket joined, with the destination
-//!   and interface of each datagram, if the system can
+//! - `prepare(socket, group)`, before the bind: receive only from groups that this socket joined,
+//!   with the destination and interface of each datagram, if the system can
 //! - `join_v4(socket, group, interface)` and `leave_v4`; IPv6 is the same everywhere
-//! - `is_membership_limit(error)`: whether a join failed because the socket has joined as often as it may
+//! - `is_membership_limit(error)`: whether a join failed because the socket has joined as often as
+//!   it may
 //! - `send_by(socket, interface, packet, target)`
-//! - `Receiver`: `receive(socket, headers, most)` returns whether there may be more datagrams; `take_datagrams()`
-//!   returns those of the last call, once
+//! - `Receiver`: `receive(socket, headers, most)` returns whether there may be more datagrams;
+//!   `take_datagrams()` returns those of the last call, once
 //! - `Headers`: what receiving needs on the same thread
-//! - `monitor_interfaces(group, poller)`: watches an `InterfaceMonitor` that reports changes, if the system can
+//! - `monitor_interfaces(group, poller)`: watches an `InterfaceMonitor` that reports changes, if
+//!   the system can
 //! - `route(target)` and `interface_index(name)`: the index of an interface, if the system says
-//! - `prepare_for_calls(socket, group)` and `next_error(socket)`: which packets didn't arrive, if the system reports it
+//! - `prepare_for_calls(socket, group)` and `next_error(socket)`: which packets didn't arrive, if
+//!   the system reports it
 
 use std::{io, net::IpAddr};
 
@@ -30,8 +33,8 @@ pub(crate) use system::{
 /// One more byte than the longest valid datagram, to recognize longer ones.
 const BUFFER: usize = MAX_DATAGRAM + 1;
 
-/// Whether a socket that is bound to this address receives what is sent to groups. Only on Windows it does if the address
-/// is that of an interface.
+/// Whether a socket that is bound to this address receives what is sent to groups. Only on Windows
+/// it does if the address is that of an interface.
 pub(crate) fn hears_groups(bound: IpAddr) -> bool {
     cfg!(windows) || bound.is_unspecified() || bound.is_multicast()
 }
@@ -47,7 +50,8 @@ pub(crate) fn join(
         IpAddr::V6(group) => options.join_multicast_v6(&group, interface.index),
     };
     match join() {
-        // A membership from before the interface changed may be dead. If it can't be left, it has to do.
+        // A membership from before the interface changed may be dead. If it can't be left, it has
+        // to do.
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
             leave(socket, group, interface).map_or(Ok(()), |()| join())
         }
@@ -147,7 +151,8 @@ mod tests {
         }
     }
 
-    /// A membership for another source stands in for one that the system still lists, but no longer serves.
+    /// A membership for another source stands in for one that the system still lists, but no longer
+    /// serves.
     #[cfg(target_os = "linux")]
     #[test]
     fn joining_replaces_a_membership_that_was_left_behind() {

@@ -1,4 +1,5 @@
-//! All other systems: IPv4 interfaces are named by their address, and datagrams come without their interface.
+//! All other systems: IPv4 interfaces are named by their address, and datagrams come without their
+//! interface.
 
 use std::{
     convert::Infallible,
@@ -56,8 +57,8 @@ pub(super) fn leave_v4(
 
 /// How to name an interface whose address may have changed since the join.
 ///
-/// Windows reads 0.x.x.x as an index. Given an address that is gone, macOS and FreeBSD would drop the socket's first
-/// membership in the group, on whichever interface that is.
+/// Windows reads 0.x.x.x as an index. Given an address that is gone, macOS and FreeBSD would drop
+/// the socket's first membership in the group, on whichever interface that is.
 fn leave_by(interface: &InterfaceAddress, is_windows: bool) -> io::Result<Ipv4Addr> {
     let address = *address_v4(interface)?;
     if is_windows {
@@ -127,7 +128,8 @@ impl Receiver {
         last.filter_map(|(meta, length)| Some((meta, self.buffer.get(..length)?)))
     }
 
-    /// Receives one datagram. There may be more until a call finds none: on some systems, mio reports no arrivals before.
+    /// Receives one datagram. There may be more until a call finds none: on some systems, mio
+    /// reports no arrivals before.
     pub(crate) fn receive(
         &mut self,
         socket: &UdpSocket,
@@ -145,8 +147,8 @@ impl Receiver {
     }
 }
 
-/// Windows reports that an earlier datagram didn't arrive (WSAENETRESET) like an error of the socket.
-/// The next call may succeed.
+/// Windows reports that an earlier datagram didn't arrive (WSAENETRESET) like an error of the
+/// socket. The next call may succeed.
 fn windows_error(error: io::Error) -> io::Error {
     match error.raw_os_error() {
         Some(10052) => io::ErrorKind::ConnectionReset.into(),

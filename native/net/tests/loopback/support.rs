@@ -144,7 +144,8 @@ pub(crate) fn wait_until(handle: &Handle, condition: impl Fn(&Counters) -> bool)
     }
 }
 
-/// Sends a datagram and waits for its arrival, so that a flood doesn't overflow the queue that all tests share.
+/// Sends a datagram and waits for its arrival, so that a flood doesn't overflow the queue that all
+/// tests share.
 pub(crate) fn deliver(datagram: &[u8], net: &NetworkConfig) {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a socket");
     socket.send_to(datagram, (Ipv4Addr::LOCALHOST, net.port)).expect("sent");

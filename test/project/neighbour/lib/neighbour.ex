@@ -1,10 +1,11 @@
 defmodule Neighbour do
   @moduledoc """
-  A project that uses native_gossip as its users do: as a dependency, in a release, with topologies
-  from `config/runtime.exs`. `test/project/release/discovery_test.exs` builds it and starts it. With `GOSSIP_SECRET`,
-  it has the README's child instead.
+  A project that uses native_gossip as its users do: as a dependency, in a release, with
+  topologies from `config/runtime.exs`. `test/project/release/discovery_test.exs` builds it and
+  starts it. With `GOSSIP_SECRET`, it has the README's child instead.
 
-  With `NAME_LATER` it gets that name after its start, as a program does that learns its address from elsewhere.
+  With `NAME_LATER` it gets that name after its start, as a program does that learns its address
+  from elsewhere.
   """
   use Application
 

@@ -3,8 +3,8 @@ defmodule :telemetry do
   A stand-in for telemetry, so that this project can be built and tested where Hex cannot be
   reached. It has what libcluster, this project and its tests call, and is not for use elsewhere.
 
-  Handlers are rows `{id, events, function, config}` of one table, owned by the application. Where it
-  is not started there are none, as in telemetry itself.
+  Handlers are rows `{id, events, function, config}` of one table, owned by the application. Where
+  it is not started there are none, as in telemetry itself.
   """
 
   require Logger

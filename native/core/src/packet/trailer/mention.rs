@@ -1,6 +1,7 @@
 //! Messages to single nodes, within a heartbeat that all nodes hear.
 //!
-//! On the wire a mention is a number without a tag. Only the node whose incarnation went into it can tell its kind.
+//! On the wire a mention is a number without a tag. Only the node whose incarnation went into it
+//! can tell its kind.
 
 use std::ops::Deref;
 
@@ -12,8 +13,9 @@ pub const MAX_MENTIONS: usize = 8;
 /// A message to the node with this incarnation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mention {
-    /// "I have heard you." That proves our heartbeat to be new, and the node mentions us in turn to prove its own. A node
-    /// that doesn't know us yet also takes it as a request to dial us at once.
+    /// "I have heard you." That proves our heartbeat to be new, and the node mentions us in turn to
+    /// prove its own. A node that doesn't know us yet also takes it as a request to dial us at
+    /// once.
     Heard { incarnation: u64 },
     /// "Send heartbeats."
     Question { incarnation: u64 },
@@ -47,7 +49,8 @@ impl MentionList {
         self.contains(&mention.number())
     }
 
-    /// Reads each number as a [`Mention::Twin`] to this incarnation. Any other mention yields an implausible stamp.
+    /// Reads each number as a [`Mention::Twin`] to this incarnation. Any other mention yields an
+    /// implausible stamp.
     pub(crate) fn twin_stamps(&self, incarnation: u64) -> impl Iterator<Item = WallTime> {
         self.iter().map(move |number| WallTime::from_millis(number ^ incarnation))
     }

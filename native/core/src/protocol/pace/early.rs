@@ -1,12 +1,12 @@
 //! Early heartbeats, for nodes that should hear us soon.
 //!
-//! Answers and bursts share one budget, so they can never cause a storm. It is a token bucket whose refill time grows
-//! with the cluster. An answer costs one token, and so does a whole burst, after its last heartbeat.
-//! A burst that further requests prolong pays for every four heartbeats, and pauses if the bucket
-//! is empty.
+//! Answers and bursts share one budget, so they can never cause a storm. It is a token bucket whose
+//! refill time grows with the cluster. An answer costs one token, and so does a whole burst, after
+//! its last heartbeat. A burst that further requests prolong pays for every four heartbeats, and
+//! pauses if the bucket is empty.
 //!
-//! The tokens aren't counted. The bucket stores when it will be full again, and each token that is taken moves that time
-//! by one refill time.
+//! The tokens aren't counted. The bucket stores when it will be full again, and each token that is
+//! taken moves that time by one refill time.
 
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ const BURST_GAP: Duration = Duration::from_millis(50);
 /// A random time up to this is added to each gap within a burst.
 const BURST_SPREAD: Duration = Duration::from_millis(300);
 
-/// Two early heartbeats are at least this far apart, and at least half a slot, so that one heartbeat answers all the
-/// newcomers that were heard in between.
+/// Two early heartbeats are at least this far apart, and at least half a slot, so that one
+/// heartbeat answers all the newcomers that were heard in between.
 const SHORTEST_GAP: Duration = Duration::from_millis(10);
 
 /// The tokens of a full budget.
@@ -33,7 +33,8 @@ const CAPACITY: u32 = 30;
 /// The time in which a small cluster's budget gains a token.
 const SHORTEST_REFILL: Duration = Duration::from_secs(1);
 
-/// The budget saves up the tokens of this time at most. So a large cluster, whose refill is slow, has fewer at once.
+/// The budget saves up the tokens of this time at most. So a large cluster, whose refill is slow,
+/// has fewer at once.
 const LONGEST_CREDIT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug, Default)]
@@ -82,7 +83,8 @@ impl Early {
         if self.due.is_some_and(|due| due <= now) {
             self.advance(now, slot, rng);
         } else if self.left <= 1 {
-            // This scheduled heartbeat serves as the pending answer. A burst with more heartbeats left goes on.
+            // This scheduled heartbeat serves as the pending answer. A burst with more heartbeats
+            // left goes on.
             self.due = None;
             self.left = 0;
             self.pay(now, slot);
@@ -110,7 +112,8 @@ impl Early {
     }
 }
 
-/// The time in which the budget gains a token. A refill time of four slots limits sustained answers to a quarter of the cluster's rate.
+/// The time in which the budget gains a token. A refill time of four slots limits sustained answers
+/// to a quarter of the cluster's rate.
 fn refill(slot: Duration) -> Duration {
     SHORTEST_REFILL.max(4 * slot)
 }

@@ -10,8 +10,8 @@ use crate::util::Time;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Gap {
     began: Time,
-    /// The random draw, from 0 to 1. A shortened gap reuses it, so nodes that all begin a search at the same moment still
-    /// send at different times.
+    /// The random draw, from 0 to 1. A shortened gap reuses it, so nodes that all begin a search at
+    /// the same moment still send at different times.
     chance: f64,
     ends: Time,
 }

@@ -1,7 +1,7 @@
 //! When to send heartbeats.
 //!
-//! A *scheduled* heartbeat is sent at the end of a random *gap* after the previous one. An *early* heartbeat is sent
-//! before that. The engine can ask for three things:
+//! A *scheduled* heartbeat is sent at the end of a random *gap* after the previous one. An *early*
+//! heartbeat is sent before that. The engine can ask for three things:
 //!
 //! - An *answer*: one early heartbeat, for a node that we have just heard and that may not know us.
 //! - A *burst*: four early heartbeats within about a second, when the other nodes may not know us.
@@ -16,8 +16,9 @@
 //!
 //! No request ever postpones a deadline, so the order of requests doesn't matter.
 //!
-//! A cluster sends about [`CLUSTER_HEARTBEATS_PER_SECOND`] in all. A *slot* is the time in which each node may send
-//! one of them. A gap is half of the longest gap on average, so the longest gap must be at least two slots.
+//! A cluster sends about [`CLUSTER_HEARTBEATS_PER_SECOND`] in all. A *slot* is the time in which
+//! each node may send one of them. A gap is half of the longest gap on average, so the longest gap
+//! must be at least two slots.
 
 mod early;
 mod gap;
@@ -35,15 +36,17 @@ use crate::{
     util::{Time, random_below},
 };
 
-/// All nodes answer a newcomer. So that they don't collide, each waits a random time of up to this much per node.
+/// All nodes answer a newcomer. So that they don't collide, each waits a random time of up to this
+/// much per node.
 const SPREAD_PER_NODE: Duration = Duration::from_millis(1);
 
-/// While a peer is missed, the longest gap is this part of the time since it was lost, so it hardly prolongs an outage.
+/// While a peer is missed, the longest gap is this part of the time since it was lost, so it hardly
+/// prolongs an outage.
 const SEARCH_DIVISOR: u32 = 100;
 const SHORTEST_SEARCH_GAP: Duration = Duration::from_millis(250);
 
-/// All nodes search at once, and one heartbeat is enough to bring a peer back. So the longest gap is at least this much
-/// per node, which makes 50 heartbeats per second in all.
+/// All nodes search at once, and one heartbeat is enough to bring a peer back. So the longest gap
+/// is at least this much per node, which makes 50 heartbeats per second in all.
 const SEARCH_GAP_PER_NODE: Duration = Duration::from_millis(40);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,7 +149,8 @@ impl Pace {
         // Names that were only heard may be forged, so they must not lengthen the scheduled gaps.
         self.longest_gap = self.interval.max(gap_within_budget(connected + 1));
         self.silence = Silence::after(self.longest_gap);
-        // They do limit early heartbeats and searches, because nodes that start together aren't connected yet.
+        // They do limit early heartbeats and searches, because nodes that start together aren't
+        // connected yet.
         self.others = heard.max(connected);
     }
 
@@ -169,15 +173,16 @@ impl Pace {
         self.request_early(now, 1, self.spread(rng));
     }
 
-    /// Like [`answer`](Self::answer), but without the random delay, so that the node hears us before all others.
+    /// Like [`answer`](Self::answer), but without the random delay, so that the node hears us
+    /// before all others.
     pub(crate) fn answer_first(&mut self, now: Time) {
         self.request_early(now, 1, Duration::ZERO);
     }
 
     /// Begins the search for a lost peer with an early heartbeat.
     ///
-    /// All nodes lose that peer at once. So this does nothing if one heartbeat of each would exceed the cluster's
-    /// budget for a second.
+    /// All nodes lose that peer at once. So this does nothing if one heartbeat of each would exceed
+    /// the cluster's budget for a second.
     pub fn announce_loss(&mut self, now: Time, rng: &mut impl Rng) {
         if self.slot() <= Duration::from_secs(1) {
             self.answer(now, rng);
@@ -210,14 +215,15 @@ impl Pace {
         }
     }
 
-    /// Keeps the gaps as short as at the start of a search, since another node waits for our heartbeats.
+    /// Keeps the gaps as short as at the start of a search, since another node waits for our
+    /// heartbeats.
     pub(crate) fn search_until(&mut self, now: Time, until: Time) {
         self.searches_until = self.searches_until.max(until);
         self.shrink_gap(now, self.search_gap());
     }
 
-    /// Cuts the present gap to this length, but not below the [`search_gap`](Self::search_gap), which keeps the
-    /// cluster within its budget.
+    /// Cuts the present gap to this length, but not below the [`search_gap`](Self::search_gap),
+    /// which keeps the cluster within its budget.
     pub(crate) fn limit_gap(&mut self, longest: Duration) {
         self.gap.cap(longest.max(self.search_gap()));
     }
@@ -239,10 +245,12 @@ impl Pace {
         self.silence
     }
 
-    /// An early heartbeat uses up this node's slot, so the next scheduled one waits for a slot. Otherwise early
-    /// heartbeats would add to the cluster's rate instead of replacing scheduled ones.
+    /// An early heartbeat uses up this node's slot, so the next scheduled one waits for a slot.
+    /// Otherwise early heartbeats would add to the cluster's rate instead of replacing scheduled
+    /// ones.
     ///
-    /// The slot counts nodes that were only heard, so it may exceed the longest gap. The cap leaves a range to draw from.
+    /// The slot counts nodes that were only heard, so it may exceed the longest gap. The cap leaves
+    /// a range to draw from.
     fn shortest_gap_after_early(&self) -> Duration {
         self.slot().min(self.longest_gap / 2)
     }
@@ -253,7 +261,8 @@ impl Pace {
     }
 }
 
-/// The longest gap with which this many nodes just use up the budget: random gaps of up to two slots average one slot.
+/// The longest gap with which this many nodes just use up the budget: random gaps of up to two
+/// slots average one slot.
 fn gap_within_budget(nodes: usize) -> Duration {
     2 * slot(nodes)
 }

@@ -16,11 +16,11 @@
 //! | 12 | any | `Ended` | `Idle` |
 //! | 13 | any | anything else | the same |
 //!
-//! A *recheck* announces a connected peer again. Only a custom `connect` or `list_nodes` needs that, because it may drop
-//! a peer without a report.
+//! A *recheck* announces a connected peer again. Only a custom `connect` or `list_nodes` needs
+//! that, because it may drop a peer without a report.
 //!
-//! A connection is *in doubt* when its peer has just restarted. If the peer's host has rebooted, the connection is dead,
-//! and closes as soon as Elixir sends something over it.
+//! A connection is *in doubt* when its peer has just restarted. If the peer's host has rebooted,
+//! the connection is dead, and closes as soon as Elixir sends something over it.
 
 use std::time::Duration;
 
@@ -109,8 +109,8 @@ pub(super) enum Change {
 pub(super) struct Connection {
     state: State,
     failures: Failures,
-    /// When it ended without a goodbye, unless the peer was heard or connected since. While this is set, the peer is
-    /// *lost* or *missed*, and we search for it.
+    /// When it ended without a goodbye, unless the peer was heard or connected since. While this is
+    /// set, the peer is *lost* or *missed*, and we search for it.
     lost_at: Option<Time>,
     /// When the peer may be probed again.
     probe_at: Time,
@@ -204,7 +204,8 @@ impl Connection {
         })
     }
 
-    /// The peer was heard, so it is no longer missed. If it `was_overdue`, its losses were an outage that is over.
+    /// The peer was heard, so it is no longer missed. If it `was_overdue`, its losses were an
+    /// outage that is over.
     pub(super) fn peer_heard(&mut self, was_overdue: bool) {
         self.lost_at = None;
         if was_overdue {
@@ -251,7 +252,8 @@ impl Connection {
 
     /// Whether it was lost, and now waits for the peer to dial.
     ///
-    /// Each heartbeat gets an answer meanwhile: a busy peer notices the loss late, and must hear us after that.
+    /// Each heartbeat gets an answer meanwhile: a busy peer notices the loss late, and must hear us
+    /// after that.
     pub(super) fn awaits_reunion(&self) -> bool {
         self.turn().is_some_and(|turn| turn.yields && turn.is_retry)
     }

@@ -41,7 +41,8 @@ impl Peers {
         connected.map(|(node, peer)| (node.clone(), peer.unheard_for(now))).collect()
     }
 
-    /// The incarnations of the connected peers for which the time since their last heartbeat is in this range.
+    /// The incarnations of the connected peers for which the time since their last heartbeat is in
+    /// this range.
     pub(crate) fn incarnations_unheard_for(
         &self,
         now: Time,
@@ -52,7 +53,8 @@ impl Peers {
         unheard.filter_map(|peer| peer.incarnation())
     }
 
-    /// Returns the stored name, which can be cloned without allocating, and the peer's replay window.
+    /// Returns the stored name, which can be cloned without allocating, and the peer's replay
+    /// window.
     pub(crate) fn get(&self, name: &str) -> Option<(&NodeName, &Window)> {
         self.table.get_key_value(name).map(|(node, peer)| (node, peer.window()))
     }

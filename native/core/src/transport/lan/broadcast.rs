@@ -40,8 +40,9 @@ impl Broadcast {
         self.heard_at = Some(now);
     }
 
-    /// We are deaf if our own heartbeats don't return and no other node is heard. The first isn't enough, because the
-    /// user may have chosen a target in another network, from which nothing returns.
+    /// We are deaf if our own heartbeats don't return and no other node is heard. The first isn't
+    /// enough, because the user may have chosen a target in another network, from which nothing
+    /// returns.
     pub(super) fn check_hearing(&mut self, now: Time, overdue: Duration) {
         let hears_others = self.heard_at.is_some_and(|at| now - at <= overdue);
         self.is_deaf = self.missed_echoes > MISSED_ECHOES && !hears_others;

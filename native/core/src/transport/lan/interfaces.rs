@@ -7,7 +7,8 @@ use crate::model::{
     ScannedAddress,
 };
 
-/// Former interfaces of the route that are remembered: a laptop has Ethernet, Wi-Fi, a dock and some VPNs.
+/// Former interfaces of the route that are remembered: a laptop has Ethernet, Wi-Fi, a dock and
+/// some VPNs.
 const REMEMBERED: usize = 8;
 
 /// The interfaces to join on, the most important first, and a fault for each one that is missing.
@@ -27,11 +28,12 @@ struct Host<'a> {
     name_address: Option<IpAddr>,
 }
 
-/// Chooses interfaces. `routed` is the one to which the system routes the group, `name_address` the address in our name.
+/// Chooses interfaces. `routed` is the one to which the system routes the group, `name_address` the
+/// address in our name.
 ///
-/// A VPN may take the route, but the other nodes are still on the local network. So a route into a point-to-point
-/// tunnel counts as no route. Other VPNs look like Ethernet, so the names in `remembered`, to which the route led
-/// before, stay chosen whenever they are up.
+/// A VPN may take the route, but the other nodes are still on the local network. So a route into a
+/// point-to-point tunnel counts as no route. Other VPNs look like Ethernet, so the names in
+/// `remembered`, to which the route led before, stay chosen whenever they are up.
 pub(super) fn choose(
     wanted: &InterfaceSelection,
     group: IpAddr,
@@ -57,7 +59,8 @@ fn remember(remembered: &mut Vec<String>, name: &str) {
     remembered.truncate(REMEMBERED);
 }
 
-/// Chooses interfaces if they can't be listed. The system finds them by their address or index, or picks one itself.
+/// Chooses interfaces if they can't be listed. The system finds them by their address or index, or
+/// picks one itself.
 pub(super) fn choose_blindly(
     wanted: &InterfaceSelection,
     group: IpAddr,
@@ -155,7 +158,8 @@ impl<'a> Host<'a> {
 
     fn by_route(&self, remembered: &[String]) -> Chosen {
         let Some(routed) = self.routed else { return self.all() };
-        // A user routes the group to the loopback to keep discovery on this host, so no other interface is added.
+        // A user routes the group to the loopback to keep discovery on this host, so no other
+        // interface is added.
         if self.is_loopback(&routed.interface) {
             return Chosen::only(routed.interface.clone());
         }
@@ -249,8 +253,8 @@ fn only_up<'a>(found: &[&'a ScannedAddress]) -> impl Iterator<Item = &'a Interfa
     found.iter().filter(|found| found.is_up).map(|found| &found.interface)
 }
 
-/// Picks one address of each interface. It prefers those that last, which are assigned addresses with IPv4 and the
-/// link-local one with IPv6. Otherwise it takes the first.
+/// Picks one address of each interface. It prefers those that last, which are assigned addresses
+/// with IPv4 and the link-local one with IPv6. Otherwise it takes the first.
 fn one_address_each<'a>(
     found: impl Iterator<Item = &'a InterfaceAddress>,
 ) -> Vec<InterfaceAddress> {

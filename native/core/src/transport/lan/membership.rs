@@ -2,8 +2,8 @@
 //!
 //! A membership can be lost in two ways, and rejoining repairs both:
 //!
-//! - The system forgets it. Each heartbeat that a member sends to the group *returns* to its own socket, so we notice that
-//!   ours don't: we are *deaf*.
+//! - The system forgets it. Each heartbeat that a member sends to the group *returns* to its own
+//!   socket, so we notice that ours don't: we are *deaf*.
 //! - A switch forgets it. Our own heartbeats still return, but the other hosts fall silent.
 
 use std::{
@@ -46,8 +46,8 @@ pub(super) struct Membership {
     echoed_at: Option<Time>,
     /// When a node of another host was heard.
     heard_at: Option<Time>,
-    /// A peer that was heard here, preferably an expected one. While it is expected, silence here means a fault rather
-    /// than an empty network.
+    /// A peer that was heard here, preferably an expected one. While it is expected, silence here
+    /// means a fault rather than an empty network.
     witness: Option<NodeName>,
     rejoin: Backoff,
 }
@@ -81,8 +81,9 @@ impl Membership {
         self.is_joined() && self.send_error.is_none() && !self.is_deaf
     }
 
-    /// Whether a packet that came by the interface with this index may have come by this membership. The index is
-    /// `None` if it is unknown, and ours is 0 if the system chose the interface.
+    /// Whether a packet that came by the interface with this index may have come by this
+    /// membership. The index is `None` if it is unknown, and ours is 0 if the system chose the
+    /// interface.
     pub(super) fn may_receive_on(&self, index: Option<u32>) -> bool {
         let ours = self.interface.index;
         self.is_joined() && (ours == 0 || index.is_none_or(|index| index == ours))
@@ -172,7 +173,8 @@ impl Membership {
         if self.missed_echoes > MISSED_ECHOES {
             return Some(Symptom::Deaf);
         }
-        // Silence only counts while we could have heard a peer: after the join, and after the last dropped packet.
+        // Silence only counts while we could have heard a peer: after the join, and after the last
+        // dropped packet.
         let listening_since = joined_at.max(overrun_at);
         let silent_since = self.heard_at.map_or(listening_since, |at| at.max(listening_since));
         let is_silent =

@@ -1,7 +1,8 @@
 //! This host's local networks. It scans the interfaces, and keeps the group in step with them.
 //!
-//! The *group* is the multicast group, or with `broadcast_only` the broadcast address that replaces it. The *fallback* is
-//! something else: broadcasts in addition to multicast, in subnets where multicast may not reach all peers.
+//! The *group* is the multicast group, or with `broadcast_only` the broadcast address that replaces
+//! it. The *fallback* is something else: broadcasts in addition to multicast, in subnets where
+//! multicast may not reach all peers.
 
 mod broadcast;
 mod interfaces;
@@ -27,13 +28,15 @@ use crate::{
     util::Time,
 };
 
-/// Time between scans of the interfaces if the system doesn't report changes, or if something is wrong.
+/// Time between scans of the interfaces if the system doesn't report changes, or if something is
+/// wrong.
 const SCAN_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Time between scans otherwise.
 const RARE_SCAN_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Time from a change, or a failed send, to the scan. A change is reported in several steps, and one scan should see all.
+/// Time from a change, or a failed send, to the scan. A change is reported in several steps, and
+/// one scan should see all.
 const SCAN_DELAY: Duration = Duration::from_millis(250);
 
 /// How one packet reaches all nodes of a LAN.
@@ -83,8 +86,8 @@ impl Lan {
         } else {
             Group::Multicast(Multicast::new(config, hears))
         };
-        // With IPv6, every interface has a route to the group. The loopback needs none, and on macOS the lookup would make
-        // the system ask the user for access to the local network.
+        // With IPv6, every interface has a route to the group. The loopback needs none, and on
+        // macOS the lookup would make the system ask the user for access to the local network.
         let route_to = match config.target() {
             SocketAddr::V4(target) if !config.is_on_loopback() => Some(target),
             _ => None,
@@ -165,7 +168,8 @@ impl Lan {
         self.scan_at = self.scan_at.min(at);
     }
 
-    /// Checks whether our own heartbeats return and expected peers are heard. If not, rejoins or notes a fault.
+    /// Checks whether our own heartbeats return and expected peers are heard. If not, rejoins or
+    /// notes a fault.
     pub(super) fn heal(
         &mut self,
         now: Time,
@@ -252,7 +256,8 @@ impl Lan {
         std::mem::take(&mut self.outbox.wants_burst)
     }
 
-    /// Returns the events since the last call. `fallback_works` says whether peers are reached by the fallback.
+    /// Returns the events since the last call. `fallback_works` says whether peers are reached by
+    /// the fallback.
     pub(super) fn take_events(&mut self, fallback_works: bool) -> Vec<Event> {
         let mut events = std::mem::take(&mut self.outbox.events);
         let fallback = if fallback_works { Fallback::HidesFaults } else { Fallback::Ignored };
@@ -295,8 +300,9 @@ impl Lan {
         joined.map(Membership::interface)
     }
 
-    /// Where to send the fallback: the broadcast address of each chosen interface on which no other host's multicast is
-    /// heard. While a peer is missed, all chosen interfaces get it, since a switch on the way may only pass broadcast.
+    /// Where to send the fallback: the broadcast address of each chosen interface on which no other
+    /// host's multicast is heard. While a peer is missed, all chosen interfaces get it, since a
+    /// switch on the way may only pass broadcast.
     pub(super) fn fallbacks(&self, now: Time, context: SendContext) -> Vec<IpAddr> {
         let overdue = context.silence.overdue;
         self.memberships()
@@ -312,7 +318,8 @@ impl Lan {
         self.memberships().iter().any(is_near)
     }
 
-    /// The chosen interfaces, and those that are missing. `falls_back_to` says whether a broadcast address is in use.
+    /// The chosen interfaces, and those that are missing. `falls_back_to` says whether a broadcast
+    /// address is in use.
     pub(super) fn status(
         &self,
         now: Time,

@@ -1,7 +1,8 @@
-//! Which addresses of this host were *replaced*: they are gone, and the host has another one instead.
+//! Which addresses of this host were *replaced*: they are gone, and the host has another one
+//! instead.
 //!
-//! The connections of a replaced address are dead. An address that is merely gone may come back, and its connections with
-//! it.
+//! The connections of a replaced address are dead. An address that is merely gone may come back,
+//! and its connections with it.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -30,7 +31,8 @@ pub(super) struct Moves(Vec<Known>);
 impl Moves {
     /// Returns the addresses that this scan shows to be replaced.
     pub(super) fn scanned(&mut self, now: Time, found: &[ScannedAddress]) -> Vec<IpAddr> {
-        // IPv6 link-local addresses are ignored: every interface has one, so they come and go with each container.
+        // IPv6 link-local addresses are ignored: every interface has one, so they come and go with
+        // each container.
         let present: Vec<&ScannedAddress> = found
             .iter()
             .filter(|found| {
@@ -99,12 +101,13 @@ impl Known {
         let has_lasted = now - lost_at >= SHORT_LOSS;
         let is_same_interface = self.interface.name == old.interface.name;
         if self.since >= lost_at {
-            // An address in another network and on another interface may be that of a bridge, which has nothing to do with
-            // the loss.
+            // An address in another network and on another interface may be that of a bridge, which
+            // has nothing to do with the loss.
             return is_same_interface || self.is_in_subnet_of(old) || has_lasted;
         }
-        // This address was there before the loss, so it may be a floating address rather than a successor. It only counts
-        // if it was added to the same interface after the old one, and once the loss has lasted.
+        // This address was there before the loss, so it may be a floating address rather than a
+        // successor. It only counts if it was added to the same interface after the old one, and
+        // once the loss has lasted.
         is_same_interface && self.since > old.since && has_lasted
     }
 
@@ -118,7 +121,8 @@ impl Known {
     }
 }
 
-/// False for a link-local address. A host makes those up by itself, for example while it waits for its DHCP lease.
+/// False for a link-local address. A host makes those up by itself, for example while it waits for
+/// its DHCP lease.
 fn is_assigned(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(address) => !address.is_link_local(),

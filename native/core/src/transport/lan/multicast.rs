@@ -25,7 +25,8 @@ const NAMED_IN_FAULT: usize = 3;
 pub(super) struct Multicast {
     target: SocketAddr,
     wanted: InterfaceSelection,
-    /// Whether the faults of single interfaces are ignored while another interface or the fallback works.
+    /// Whether the faults of single interfaces are ignored while another interface or the fallback
+    /// works.
     is_lenient: bool,
     /// Whether the system delivers packets of joined groups to our socket.
     hears: bool,
@@ -59,7 +60,8 @@ impl Multicast {
         self.memberships.clear();
     }
 
-    /// Returns the interfaces to join on, and notes those that are missing. `name_address` is the address in our name.
+    /// Returns the interfaces to join on, and notes those that are missing. `name_address` is the
+    /// address in our name.
     pub(super) fn choose(
         &mut self,
         scan: &Scan,
@@ -78,7 +80,8 @@ impl Multicast {
         chosen.interfaces
     }
 
-    /// Replaces [`choose`](Self::choose) after a scan that failed. If an `earlier` scan worked, its choice is kept.
+    /// Replaces [`choose`](Self::choose) after a scan that failed. If an `earlier` scan worked, its
+    /// choice is kept.
     pub(super) fn guess(
         &mut self,
         fault: Fault,
@@ -112,7 +115,8 @@ impl Multicast {
         }
     }
 
-    /// Joins wherever we aren't a member yet. `routed` is the index of the interface with the route.
+    /// Joins wherever we aren't a member yet. `routed` is the index of the interface with the
+    /// route.
     pub(super) fn join_all(
         &mut self,
         now: Time,
@@ -134,7 +138,8 @@ impl Multicast {
         }
     }
 
-    /// Rejoins where our own heartbeats don't return, or expected peers are `overdue`. Returns whether a join failed.
+    /// Rejoins where our own heartbeats don't return, or expected peers are `overdue`. Returns
+    /// whether a join failed.
     pub(super) fn heal(
         &mut self,
         now: Time,
@@ -170,8 +175,9 @@ impl Multicast {
         let Some(membership) = self.memberships.iter_mut().find(|it| it.interface() == by) else {
             return;
         };
-        // This is asked before the present heartbeat is counted, so it is about the previous one. If that didn't return,
-        // a burst shows within a second whether we are deaf, instead of after several gaps.
+        // This is asked before the present heartbeat is counted, so it is about the previous one.
+        // If that didn't return, a burst shows within a second whether we are deaf, instead of
+        // after several gaps.
         if result.is_ok() && self.hears && membership.has_missed_one() {
             outbox.wants_burst = true;
         }
@@ -187,7 +193,8 @@ impl Multicast {
 
     /// The multicast of another node was heard.
     pub(super) fn heard(&mut self, now: Time, meta: &RecvMeta, scan: &Scan, peer: PeerInfo<'_>) {
-        // Nodes of this host are heard even if the switch has forgotten us, so they don't show that a membership works.
+        // Nodes of this host are heard even if the switch has forgotten us, so they don't show that
+        // a membership works.
         if scan.has_address(meta.source.ip()) {
             return;
         }
@@ -235,7 +242,8 @@ impl Multicast {
         faults
     }
 
-    /// The chosen interfaces, and those that are missing. `fallback_on` returns the broadcast address that is in use.
+    /// The chosen interfaces, and those that are missing. `fallback_on` returns the broadcast
+    /// address that is in use.
     pub(super) fn status(
         &self,
         now: Time,
@@ -252,7 +260,8 @@ impl Multicast {
         chosen.chain(self.missing.iter().filter_map(missing_status)).collect()
     }
 
-    /// One fault for all interfaces that aren't joined because the system allows no more memberships.
+    /// One fault for all interfaces that aren't joined because the system allows no more
+    /// memberships.
     fn limit_fault(&self) -> Option<Fault> {
         let error = self.memberships.iter().find_map(Membership::limit_error)?.clone();
         let beyond = self.memberships.iter().filter(|it| it.limit_error().is_some());
@@ -267,9 +276,11 @@ impl Multicast {
     }
 }
 
-/// Leaves the least important of the `lesser` memberships, so that the interface with the route can join.
+/// Leaves the least important of the `lesser` memberships, so that the interface with the route can
+/// join.
 ///
-/// While that interface was down, another one may have taken the last membership that the system allows.
+/// While that interface was down, another one may have taken the last membership that the system
+/// allows.
 fn evict_and_join(
     now: Time,
     routed: &mut Membership,

@@ -11,7 +11,8 @@ pub(crate) struct Scan {
     routed: Option<u32>,
 }
 
-/// An IPv4 subnet that this host is in. `host_mask` is the first field, so that subnets are ordered by their size.
+/// An IPv4 subnet that this host is in. `host_mask` is the first field, so that subnets are ordered
+/// by their size.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Subnet {
     host_mask: u32,
@@ -21,7 +22,8 @@ struct Subnet {
 }
 
 impl Scan {
-    /// Looks again. If that fails, the earlier result stays. The route is only looked up if there is a `target`.
+    /// Looks again. If that fails, the earlier result stays. The route is only looked up if there
+    /// is a `target`.
     pub(super) fn refresh(
         &mut self,
         network: &mut impl Network,
@@ -64,8 +66,8 @@ impl Scan {
         self.interface(index).map(|found| found.name.clone())
     }
 
-    /// Guesses the interface by which a packet from this address came: the only one that has the address, or else the one
-    /// whose subnet contains it.
+    /// Guesses the interface by which a packet from this address came: the only one that has the
+    /// address, or else the one whose subnet contains it.
     pub(super) fn interface_towards(&self, address: IpAddr) -> Option<u32> {
         let mut owners = self.all().filter(|found| found.address == address);
         match (owners.next(), owners.next()) {
@@ -95,7 +97,8 @@ impl Scan {
 
     /// The addresses that a heartbeat lists: `source`, then the others of its interface.
     ///
-    /// Pass the `index` of that interface if it is known, because several may have the same link-local address.
+    /// Pass the `index` of that interface if it is known, because several may have the same
+    /// link-local address.
     pub(crate) fn listing(&self, source: IpAddr, index: Option<u32>) -> Vec<IpAddr> {
         let index = index.or_else(|| self.interface_towards(source));
         let others =

@@ -1,4 +1,5 @@
-//! Which seeds answer. A firewall that drops packets sends no error, so silence is all that there is to see.
+//! Which seeds answer. A firewall that drops packets sends no error, so silence is all that there
+//! is to see.
 //!
 //! A spare seed may be off, so silence is only a fault on a node that has no peer.
 
@@ -47,7 +48,8 @@ impl Answer {
         self.has_come = true;
     }
 
-    /// A seed that has answered before may just be between two heartbeats, so it always gets the full time.
+    /// A seed that has answered before may just be between two heartbeats, so it always gets the
+    /// full time.
     fn is_overdue(&self, now: Time, grace: Duration) -> bool {
         let grace = if self.has_come { FAULT_AFTER } else { grace };
         self.awaited_since.is_some_and(|since| now >= since + grace)
@@ -94,7 +96,8 @@ impl Seeds {
         heard.map(|seed| seed.address.ip()).collect()
     }
 
-    /// Returns an event if the fault is raised, changed or cleared. `is_ours` says whether an address leads to this host.
+    /// Returns an event if the fault is raised, changed or cleared. `is_ours` says whether an
+    /// address leads to this host.
     pub(in crate::transport) fn check_silence(
         &mut self,
         now: Time,

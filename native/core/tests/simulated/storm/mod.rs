@@ -66,7 +66,8 @@ fn a_flooded_cluster_sends_no_more_than_before() {
 
 #[test]
 fn nodes_that_lose_one_peer_or_half_of_them_stay_within_twice_the_budget() {
-    // The gaps grow with the cluster from 500 nodes on. `SIMULATED_NODES=10000` takes most of a minute.
+    // The gaps grow with the cluster from 500 nodes on. `SIMULATED_NODES=10000` takes most of a
+    // minute.
     for size in [20, 100, 400, number("SIMULATED_NODES", 2000)] {
         for disturbance in LOSSES {
             let seconds = Storm::disturb(size, millis(1), disturbance, secs(60));

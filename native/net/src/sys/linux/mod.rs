@@ -37,7 +37,8 @@ pub(crate) fn prepare(socket: &Socket, group: IpAddr) {
     }
 }
 
-/// Queues ICMP errors for [`next_error`], and those of this host about neighbours that don't answer ARP.
+/// Queues ICMP errors for [`next_error`], and those of this host about neighbours that don't answer
+/// ARP.
 pub(crate) fn prepare_for_calls(socket: &Socket, group: IpAddr) {
     let _ = match group {
         IpAddr::V4(_) => setsockopt(socket, sockopt::Ipv4RecvErr, &true),
@@ -50,7 +51,8 @@ pub(crate) fn next_error(socket: &std::net::UdpSocket) -> Option<(SocketAddr, io
     let mut control =
         cmsg_space!(libc::sock_extended_err, libc::sockaddr_in6, libc::sock_extended_err);
     let flags = MsgFlags::MSG_ERRQUEUE | MsgFlags::MSG_DONTWAIT;
-    // The packet itself isn't needed, but qemu-user doesn't ask the kernel if there is no room for it.
+    // The packet itself isn't needed, but qemu-user doesn't ask the kernel if there is no room for
+    // it.
     let mut packet = [0];
     let mut room = [IoSliceMut::new(&mut packet)];
     let received =

@@ -37,7 +37,8 @@ pub(crate) fn monitor_interfaces(group: IpAddr, poller: &Poller) -> io::Result<I
     Ok(socket)
 }
 
-/// The index of the interface to which this address is routed. Its source address may belong to another one.
+/// The index of the interface to which this address is routed. Its source address may belong to
+/// another one.
 pub(crate) fn route(target: Ipv4Addr) -> Option<u32> {
     let request = [
         &36u32.to_ne_bytes()[..], // nlmsghdr: length

@@ -22,13 +22,14 @@ use super::{
     socket_addr,
 };
 
-/// Datagrams that are received by one call, at most. So heartbeats and commands don't wait long during a flood.
+/// Datagrams that are received by one call, at most. So heartbeats and commands don't wait long
+/// during a flood.
 const BATCH: usize = 64;
 
 /// The headers of a batch. They contain pointers, so that they can't be sent to another thread.
 ///
-/// The system overwrites the room for control messages with the length that it used. That's enough for the next call, as
-/// all datagrams of a socket have the same control messages.
+/// The system overwrites the room for control messages with the length that it used. That's enough
+/// for the next call, as all datagrams of a socket have the same control messages.
 pub(crate) struct Headers(MultiHeaders<SockaddrStorage>);
 
 impl Headers {

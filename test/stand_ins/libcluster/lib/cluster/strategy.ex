@@ -1,8 +1,8 @@
 defmodule Cluster.Strategy do
   @moduledoc """
-  A stand-in for libcluster's behaviour of strategies, so that this project can be built and tested
-  where Hex cannot be reached. Written for that from the description of libcluster's interface:
-  it has what a strategy calls, and is not for use elsewhere.
+  A stand-in for libcluster's behaviour of strategies, so that this project can be built and
+  tested where Hex cannot be reached. Written for that from the description of libcluster's
+  interface: it has what a strategy calls, and is not for use elsewhere.
   """
 
   alias Cluster.Logger
@@ -21,7 +21,9 @@ defmodule Cluster.Strategy do
     end
   end
 
-  @doc "Connects to those of `nodes` that `list_nodes` does not list; `{:error, failed}` names the rest."
+  @doc """
+  Connects to those of `nodes` that `list_nodes` does not list; `{:error, failed}` names the rest.
+  """
   @spec connect_nodes(atom, mfa, mfa, [node]) :: :ok | {:error, [{node, reason :: term}]}
         when mfa: {module, atom, [term]}
   def connect_nodes(topology, connect, list_nodes, nodes) do

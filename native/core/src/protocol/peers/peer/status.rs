@@ -11,7 +11,8 @@ use crate::{
 };
 
 impl Peer {
-    /// Whether it is neither silent nor lost. So a node that was killed stops counting as soon as its connection ends.
+    /// Whether it is neither silent nor lost. So a node that was killed stops counting as soon as
+    /// its connection ends.
     pub(crate) fn is_heard(&self, now: Time, silence: Silence) -> bool {
         self.unheard_for(now) <= silence.silent && self.connection.lost_at().is_none()
     }
@@ -26,7 +27,8 @@ impl Peer {
         self.form.is_signed().then(|| self.link.total())
     }
 
-    /// Its problems, each with the time when it began. Only problems of the connection record that; the others have `now`.
+    /// Its problems, each with the time when it began. Only problems of the connection record that;
+    /// the others have `now`.
     pub(crate) fn problems(&self, now: Time, silence: Silence) -> Vec<(Problem, Time)> {
         if now - self.heard_at > silence.silent {
             return vec![(Problem::Silent, now)];

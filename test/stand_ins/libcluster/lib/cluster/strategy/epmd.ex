@@ -1,7 +1,7 @@
 defmodule Cluster.Strategy.Epmd do
   @moduledoc """
-  A stand-in for libcluster's strategy with a fixed list of `hosts`, for nodes that run another strategy than ours. It dials
-  them once, at its start.
+  A stand-in for libcluster's strategy with a fixed list of `hosts`, for nodes that run another
+  strategy than ours. It dials them once, at its start.
   """
   use Cluster.Strategy
 

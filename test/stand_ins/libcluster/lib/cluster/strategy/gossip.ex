@@ -1,7 +1,8 @@
 defmodule Cluster.Strategy.Gossip do
   @moduledoc """
-  A stand-in for the stock strategy, for tests of mixed clusters. It is as strict as that of libcluster 3.6.1: a heartbeat
-  is a map with the one key `node`, and nothing may follow it. It has the default group and port, and the option `secret`.
+  A stand-in for the stock strategy, for tests of mixed clusters. It is as strict as that of
+  libcluster 3.6.1: a heartbeat is a map with the one key `node`, and nothing may follow it. It
+  has the default group and port, and the option `secret`.
   """
   use GenServer
   use Cluster.Strategy
