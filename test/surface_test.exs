@@ -44,7 +44,8 @@ defmodule NativeGossip.SurfaceTest do
     new = Enum.uniq(documented() ++ others) -- @listed
 
     assert new == [],
-           "Add these lines to #{@file_name}, or hide from users what isn't for them (@doc false):\n" <>
+           "Add these lines to #{@file_name}, or hide from users what isn't for them (@doc " <>
+             "false):\n" <>
              lines(new)
   end
 

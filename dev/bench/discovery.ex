@@ -39,7 +39,8 @@ defmodule NativeGossip.Bench.Discovery do
       name: "discovery",
       title: "One more node in a settled cluster, in virtual time",
       note:
-        "Packets arrive up to #{@late_ms} ms late, and none is lost. What the stock strategy sends is computed: each " <>
+        "Packets arrive up to #{@late_ms} ms late, and none is lost. " <>
+          "What the stock strategy sends is computed: each " <>
           "node a heartbeat every #{@stock_gap_s} s in the mean.",
       columns: [
         nodes: "nodes",

@@ -61,9 +61,11 @@ defmodule NativeGossip.Bench.Flood do
     %Table{
       name: "flood",
       title:
-        "A node under floods of up to #{@per_second} packets a second, and #{newcomers} newcomers each",
+        "A node under floods of up to #{@per_second} packets a second, and #{newcomers} " <>
+          "newcomers each",
       note:
-        "Who is not connected within #{div(@give_up_ms, 1_000)} s is missed. Memory, atoms and mailbox are the " <>
+        "Who is not connected within #{div(@give_up_ms, 1_000)} s is missed. " <>
+          "Memory, atoms and mailbox are the " <>
           "highest seen, above those before.",
       columns: [
         flood: "flood",

@@ -28,7 +28,8 @@ defmodule NativeGossip.Bench.Formation do
     %{
       name: "formation",
       text:
-        "the time until nodes that start together have each other's global names (needs root). " <>
+        "the time until nodes that start together have each other's global names (needs " <>
+          "root). " <>
           "--tls encrypts, and --cpu 50 gives each node 50 thousandths of a core",
       switches: [tls: :boolean, cpu: :integer],
       arguments: [nodes: [10, 30]],
@@ -45,7 +46,8 @@ defmodule NativeGossip.Bench.Formation do
     %Table{
       name: if(arguments[:tls] || arguments[:cpu], do: "formation_slow", else: "formation"),
       title:
-        "Time in ms until global has all names (#{@within_ms}: not by then), median of #{@runs} runs (all runs)",
+        "Time in ms until global has all names (#{@within_ms}: " <>
+          "not by then), median of #{@runs} runs (all runs)",
       columns: [
         nodes: "nodes",
         ours: "the child",

@@ -76,7 +76,8 @@ defmodule NativeGossip.Bench.Heartbeats do
     %Table{
       name: "heartbeats",
       title:
-        "CPU of the whole VM for a heartbeat of one of #{peers} peers, µs: median of #{@rounds} rounds of " <>
+        "CPU of the whole VM for a heartbeat of one of #{peers} peers, µs: " <>
+          "median of #{@rounds} rounds of " <>
           "#{seconds} s (all rounds)",
       note: "At most #{@elixir_rate} a second to the stock strategy.",
       columns: [

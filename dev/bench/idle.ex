@@ -98,7 +98,8 @@ defmodule NativeGossip.Bench.Idle do
       name: "idle",
       title: "A node with #{peers} peers, where nothing happens, for #{seconds} s",
       note:
-        "Median of #{@rounds} rounds, side by side; every node is connected to all peers, also the one without " <>
+        "Median of #{@rounds} rounds, side by side; every node is connected to all peers, " <>
+          "also the one without " <>
           "a strategy.",
       columns: [
         way: "VM with",

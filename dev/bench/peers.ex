@@ -57,7 +57,8 @@ defmodule NativeGossip.Bench.Peers do
     %Table{
       name: "peers",
       title:
-        "CPU of the whole VM for a heartbeat in bursts of 64, µs: median of #{@rounds} rounds of " <>
+        "CPU of the whole VM for a heartbeat in bursts of 64, µs: " <>
+          "median of #{@rounds} rounds of " <>
           "#{@seconds} s (all rounds)",
       note: "Signed and 20,000 a second; to the stock strategy sealed and 500 a second.",
       columns: [

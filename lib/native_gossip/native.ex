@@ -186,7 +186,8 @@ defmodule NativeGossip.Native do
     if File.stat(:code.which(__MODULE__)) == {:error, :enotdir} do
       "An escript can't load a NIF, so build a release instead"
     else
-      "#{systems()}Run `mix deps.clean native_gossip --build`, then build again, either on the system " <>
+      "#{systems()}Run `mix deps.clean native_gossip --build`, then build again, either on " <>
+        "the system " <>
         "that runs it or with CARGO_BUILD_TARGET"
     end
   end

@@ -78,7 +78,8 @@ defmodule NativeGossip.Test.Formatter do
   defp note({:suite_finished, _times}, state) do
     if state.inner_loop? and state.excluded > 0 do
       IO.puts(
-        "Left out: #{state.excluded} tests that are slow or need Linux, such as releases and most clusters."
+        "Left out: #{state.excluded} tests that are slow or need Linux, such as releases " <>
+          "and most clusters."
       )
 
       IO.puts("Run them with bin/test --all, or some with bin/test FILE.")

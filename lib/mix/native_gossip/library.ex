@@ -53,7 +53,8 @@ defmodule Mix.NativeGossip.Library do
   defp missing(system, {:ok, files}) do
     targets = Enum.sort(files -- ["SHA256SUMS"])
 
-    "native_gossip has no precompiled library for #{system}, only for #{Enum.join(targets, ", ")}."
+    "native_gossip has no precompiled library for #{system}, only for " <>
+      "#{Enum.join(targets, ", ")}."
   end
 
   defp build!(why, quiet?) do
@@ -62,7 +63,8 @@ defmodule Mix.NativeGossip.Library do
 
     if Target.unknown_to_cargo?() do
       Mix.raise(
-        "#{failed} cargo doesn't read TARGET_OS or TARGET_ABI. Set CARGO_BUILD_TARGET to Rust's name for #{Target.system()}."
+        "#{failed} cargo doesn't read TARGET_OS or TARGET_ABI. " <>
+          "Set CARGO_BUILD_TARGET to Rust's name for #{Target.system()}."
       )
     end
 
@@ -109,6 +111,7 @@ defmodule Mix.NativeGossip.Library do
   defp remedy do
     [_, version] = Regex.run(~r/^rust-version = "(.+)"/m, File.read!("Cargo.toml"))
 
-    "Install Rust #{version} or later (https://rustup.rs) and a C compiler, which Rust uses as its linker."
+    "Install Rust #{version} or later (https://rustup.rs) and a C compiler, which Rust uses " <>
+      "as its linker."
   end
 end

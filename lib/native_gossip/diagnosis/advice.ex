@@ -24,11 +24,14 @@ defmodule NativeGossip.Diagnosis.Advice do
   @ipv6_carrier "-proto_dist inet6_{transport}"
 
   @mix_flag ~S|For the option resolve, start this VM with --erl "-epmd_module Elixir.NativeGossip.Epmd -pa _build/dev/lib/native_gossip/ebin"|
-  @release_flag "For the option resolve, add the flag -epmd_module Elixir.NativeGossip.Epmd to rel/vm.args.eex"
-  @by_address "name each node by its host's address, with RELEASE_DISTRIBUTION=name and RELEASE_NODE=app@ADDRESS"
+  @release_flag "For the option resolve, add the flag -epmd_module Elixir.NativeGossip.Epmd " <>
+                  "to rel/vm.args.eex"
+  @by_address "name each node by its host's address, with RELEASE_DISTRIBUTION=name and " <>
+                "RELEASE_NODE=app@ADDRESS"
   @or_epmd "Without the flag, open epmd's port in the firewalls, for the cluster's network"
 
-  @same_epmd "check that the other node belongs to this cluster and has ERL_EPMD_PORT={epmd_port} too"
+  @same_epmd "check that the other node belongs to this cluster and has " <>
+               "ERL_EPMD_PORT={epmd_port} too"
   @unusual {:not, [nil, 4369]}
 
   # During a blue/green deploy, the two releases on a host share their port. Only one of them gets
@@ -40,14 +43,17 @@ defmodule NativeGossip.Diagnosis.Advice do
      "Raise the limit of open files (ulimit -n)"},
     {:socket, [error: :eaddrnotavail], "Set if_addr to an address of this host, or remove it"},
     {:socket, [error: [:eaddrinuse, :eacces], os: :nt],
-     "Check whether another program holds the port, such as Cluster.Strategy.Gossip before libcluster 3.6. " <>
+     "Check whether another program holds the port, such as Cluster.Strategy.Gossip before " <>
+       "libcluster 3.6. " <>
        "Then look for it in `netsh interface ipv4 show excludedportrange protocol=udp`"},
     {:socket, [error: :eaddrinuse],
      "Stop the program that holds the port, or choose another port on all nodes. #{splits()}"},
     {:seeds, [error: :econnrefused],
-     "Check that a node runs there with that UDP port (in Docker, with /udp), then its firewall. #{tcp_first()}"},
+     "Check that a node runs there with that UDP port (in Docker, with /udp), then its " <>
+       "firewall. #{tcp_first()}"},
     {[:send_by, :send_to, :join, :seeds, :to_unanswered], [error: :ehostunreach, os: :darwin],
-     "Allow your terminal or editor under System Settings > Privacy & Security > Local Network. Then check the routes"}
+     "Allow your terminal or editor under System Settings > Privacy & Security > Local " <>
+       "Network. Then check the routes"}
   ]
 
   @host [
@@ -55,33 +61,41 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:not_alive, [started_by: :release],
      "Set RELEASE_DISTRIBUTION=sname, or remove that variable"},
     {@of_interfaces, [host_family: :inet6, dist_family: :inet],
-     "This host only has IPv6 addresses, so #{@ipv6_group}, and start them with #{@ipv6_carrier}. #{splits()}"},
+     "This host only has IPv6 addresses, so #{@ipv6_group}, and start them with " <>
+       "#{@ipv6_carrier}. #{splits()}"},
     {@of_interfaces, [host_family: :inet6],
      "This host only has IPv6 addresses, so #{@ipv6_group}. #{splits()}"},
     {:no_interface, [host_family: :inet],
-     "This host only has IPv4 addresses. Turn IPv6 on, or leave out the option multicast_addr. #{splits()}"},
+     "This host only has IPv4 addresses. " <>
+       "Turn IPv6 on, or leave out the option multicast_addr. #{splits()}"},
     {:join_limit, [os: {:not, :linux}], "List the interfaces you need in multicast_if"},
     {[:send_by, :no_echo], [expected: true], "Nothing to do if the seeds reach all nodes"},
     {[:send_by, :no_echo], [loopback_only?: true],
      "Check that the loopback is up, and that no packet filter drops UDP on it"},
     {:no_echo, [broadcast?: true],
-     "Check that multicast_addr is the broadcast address of this host's network, then its firewall. #{tcp_first()}"}
+     "Check that multicast_addr is the broadcast address of this host's network, then its " <>
+       "firewall. #{tcp_first()}"}
   ]
 
   @packets [
     {:malformed, [secret?: true], "Find out which program sends them"},
     {:unsigned, [required?: false],
-     "For two minutes, that is normal if the sender has gone back to the stock strategy, or has dropped its secret. " <>
+     "For two minutes, that is normal if the sender has gone back to the stock strategy, or " <>
+       "has dropped its secret. " <>
        "Otherwise find out why it uses the name of a node that signs"},
     {:filtered, [alone: true, excludes_self: true],
      "Correct the patterns, which don't even match this node's own name, {own_name}"},
     {:twin, [waiting: true],
-     "It is older, so this node waits until it is gone. Unless a deploy replaces it, rename one of them"},
+     "It is older, so this node waits until it is gone. " <>
+       "Unless a deploy replaces it, rename one of them"},
     {:twin, [loopback_name?: true, name_kind: :long],
-     "This name is the same on all hosts. Give each node its host's address instead, as in app@10.0.0.5"},
+     "This name is the same on all hosts. " <>
+       "Give each node its host's address instead, as in app@10.0.0.5"},
     {:twin, [loopback_name?: true],
-     "This name is the same on all hosts. Give each node its host's name instead of localhost. " <>
-       "If you didn't choose localhost, it comes from /etc/hosts, where the host's name needs a line of its own"}
+     "This name is the same on all hosts. " <>
+       "Give each node its host's name instead of localhost. " <>
+       "If you didn't choose localhost, it comes from /etc/hosts, where the host's name " <>
+       "needs a line of its own"}
   ]
 
   @connection [
@@ -90,14 +104,18 @@ defmodule NativeGossip.Diagnosis.Advice do
     {@at_epmd, [epmd_port: @unusual, resolver: :erl_epmd, port: nil],
      "#{@release_flag}. Without it, #{@same_epmd}"},
     {[:epmd_refused, :epmd_filtered], [epmd_port: @unusual],
-     "First #{@same_epmd}, then open that TCP port in the firewalls, for the cluster's network. #{left_out()}"},
+     "First #{@same_epmd}, then open that TCP port in the firewalls, for the cluster's " <>
+       "network. #{left_out()}"},
     {[:epmd_silent, :name_unregistered], [epmd_port: @unusual],
      "First #{@same_epmd}, then run `epmd -names` on that host. #{left_out()}"},
     {[:name_form, :name_forms], [started_by: :release],
-     "If the nodes belong together, give them RELEASE_DISTRIBUTION=sname with RELEASE_NODE=app, " <>
-       "or RELEASE_DISTRIBUTION=name with RELEASE_NODE=app@ADDRESS. #{left_out()}. #{keep_apart()}"},
+     "If the nodes belong together, give them RELEASE_DISTRIBUTION=sname with " <>
+       "RELEASE_NODE=app, " <>
+       "or RELEASE_DISTRIBUTION=name with RELEASE_NODE=app@ADDRESS. #{left_out()}. " <>
+       "#{keep_apart()}"},
     {@no_way, [family: :inet, ipv6?: true],
-     "Check the IPv4 route and the firewalls. If the hosts only share IPv6, which its heartbeats use, start all nodes with #{@ipv6_carrier}. #{splits()}"},
+     "Check the IPv4 route and the firewalls. If the hosts only share IPv6, which its " <>
+       "heartbeats use, start all nodes with #{@ipv6_carrier}. #{splits()}"},
     # A port means that epmd has answered, or wasn't asked.
     {@at_epmd, [resolver: :erl_epmd, port: nil, started_by: :mix], "#{@mix_flag}. #{@or_epmd}"},
     {@at_epmd, [resolver: :erl_epmd, port: nil], "#{@release_flag}. #{@or_epmd}"},
@@ -106,42 +124,54 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:name_unresolved, [resolver: {:not, [nil, NativeGossip.Epmd]}],
      "For the option resolve, {resolver} has to delegate address_please/3 to NativeGossip.Epmd"},
     {:name_elsewhere, [fixed_host?: true],
-     "If both addresses belong to its host, check the firewalls and the route to {address}. Otherwise correct the address in its name"},
+     "If both addresses belong to its host, check the firewalls and the route to {address}. " <>
+       "Otherwise correct the address in its name"},
     {@of_names, [fixed_host?: true, name_kind: :short],
      "Give that node its host's name instead of {host}"},
     {@of_names, [fixed_host?: true, heard?: true],
      "Give that node its host's address instead of {host}"},
     {:name_unresolved, [resolver: NativeGossip.Epmd, heard?: true],
-     "Its heartbeats don't prove an address, as behind NAT. Give {host} its address in the DNS, or #{@by_address}. #{other_names()}"},
+     "Its heartbeats don't prove an address, as behind NAT. " <>
+       "Give {host} its address in the DNS, or #{@by_address}. #{other_names()}"},
     {@of_names, [same_host?: true, name_kind: :long],
-     "It runs on this host. If all nodes do, name them as in --name a@127.0.0.1. Otherwise make {host} resolve to this host's address"},
+     "It runs on this host. If all nodes do, name them as in --name a@127.0.0.1. " <>
+       "Otherwise make {host} resolve to this host's address"},
     {@of_names, [same_host?: true],
-     "It runs on this host. If all nodes do, name them as in --sname a@localhost. Otherwise make {host} resolve to this host's address"},
+     "It runs on this host. If all nodes do, name them as in --sname a@localhost. " <>
+       "Otherwise make {host} resolve to this host's address"},
     {@of_names, [resolve?: true], "Give {host} its right address in the DNS or in /etc/hosts"},
     {@of_names, [secret?: true],
-     "Set resolve: true on all nodes, or give {host} its right address in the DNS or in /etc/hosts"},
+     "Set resolve: " <>
+       "true on all nodes, or give {host} its right address in the DNS or in /etc/hosts"},
     {:family, [family: :inet6],
-     "If it belongs to this cluster, give its host an IPv6 address that isn't link-local, or start all nodes with -proto_dist inet_{transport}. #{splits()}. #{keep_apart()}"},
+     "If it belongs to this cluster, give its host an IPv6 address that isn't link-local, " <>
+       "or start all nodes with -proto_dist inet_{transport}. #{splits()}. #{keep_apart()}"},
     {:family, [link_local_only?: true],
-     "If it belongs to this cluster, give its host an address that isn't link-local. For IPv6, start all nodes with #{@ipv6_carrier}. #{splits()}"},
+     "If it belongs to this cluster, give its host an address that isn't link-local. " <>
+       "For IPv6, start all nodes with #{@ipv6_carrier}. #{splits()}"},
     {:host_unreachable, [heard?: true, on_link?: true, reason: :ehostunreach, seeds?: false],
-     "Check its firewall, and whether it answers ARP (`ip neigh`). If the network drops broadcasts on the way to it, list all hosts in the option seeds"},
+     "Check its firewall, and whether it answers ARP (`ip neigh`). " <>
+       "If the network drops broadcasts on the way to it, list all hosts in the option seeds"},
     {:host_unreachable, [heard?: true], "Check the firewalls, then the route"},
     {:port_filtered, [heard?: true, ports_pinned?: false, fixed_port?: {:not, true}],
-     "Pin the port with the VM flags -kernel inet_dist_listen_min 4370 inet_dist_listen_max 4379. " <>
+     "Pin the port with the VM flags -kernel inet_dist_listen_min 4370 inet_dist_listen_max " <>
+       "4379. " <>
        "Then open that TCP range in the firewalls, for the cluster's network"},
     {:port_filtered, [heard?: true],
      "Open this TCP port in the firewalls, for the cluster's network. #{same_number()}"},
     {:epmd_filtered, [heard?: true],
      "Open this TCP port in the firewalls, for the cluster's network"},
     {:other_node, [itself?: true],
-     "That is this node. Rootless Podman and Docker hide where packets come from, so #{@by_address}. #{other_names()}"},
+     "That is this node. Rootless Podman and Docker hide where packets come from, so " <>
+       "#{@by_address}. #{other_names()}"},
     {[:other_node, :port_refused], [fixed_port?: true],
-     "Check that all nodes of this cluster have the same -erl_epmd_port and each its own address, then check the firewalls"},
+     "Check that all nodes of this cluster have the same -erl_epmd_port and each its own " <>
+       "address, then check the firewalls"},
     {:port_refused, [ipv6?: true],
      "Check that all nodes of this cluster have #{@ipv6_carrier}, then check the firewalls"},
     {:unstable, [said: :net_tick_timeout],
-     "Unless its host restarts or freezes, check that all nodes have the same net_ticktime, and correct only those that differ. " <>
+     "Unless its host restarts or freezes, check that all nodes have the same net_ticktime, " <>
+       "and correct only those that differ. " <>
        "Otherwise compare the MTUs along the path, which may drop large packets"}
   ]
 
@@ -170,20 +200,27 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:gone, [lost_ms: {:not, nil}], "Check whether it crashed, was killed, or lost its network"},
     {:no_topology, [disabled?: true], "Remove that setting if this node should join a cluster"},
     {:no_topology, [awaited?: true],
-     "Put the child NativeGossip, or Cluster.Supervisor, before Await, and give both the same topology"},
+     "Put the child NativeGossip, or Cluster.Supervisor, before Await, and give both the " <>
+       "same topology"},
     {:alone, [local_only?: true],
-     "Without a secret, this node only uses the loopback. Check that another one runs on this machine, with a name and the same port"},
+     "Without a secret, this node only uses the loopback. " <>
+       "Check that another one runs on this machine, with a name and the same port"},
     {:alone, [loopback_only?: true],
-     "This node only uses the loopback. To find other hosts, set multicast_if to :all or to the interface that leads to them"},
+     "This node only uses the loopback. " <>
+       "To find other hosts, set multicast_if to :all or to the interface that leads to them"},
     {:alone, [broadcasts_refused: true],
-     "Broadcasts with this cluster's label were refused. If their sender belongs to this cluster, give this node the same multicast_addr and broadcast_fallback"},
+     "Broadcasts with this cluster's label were refused. If their sender belongs to this " <>
+       "cluster, give this node the same multicast_addr and broadcast_fallback"},
     {:alone, [own_seeds?: true],
-     "Each seed only leads to this node's own host, so check that other nodes run, and that a seed lists them. " <>
+     "Each seed only leads to this node's own host, so check that other nodes run, and that " <>
+       "a seed lists them. " <>
        "On Kubernetes, a StatefulSet needs podManagementPolicy: Parallel"},
     {:alone, [dist_family: :inet6, group_family: :inet],
-     "This node connects over IPv6, but its heartbeats use IPv4. If the hosts only share IPv6, #{@ipv6_group}. #{splits()}"},
+     "This node connects over IPv6, but its heartbeats use IPv4. " <>
+       "If the hosts only share IPv6, #{@ipv6_group}. #{splits()}"},
     {:alone, [seeds?: true],
-     "Check that another node runs at one of the seeds. Then test the path with a doctor on both hosts (options answer and to)"},
+     "Check that another node runs at one of the seeds. " <>
+       "Then test the path with a doctor on both hosts (options answer and to)"},
     {:alone, [os: :nt],
      "Check that another node runs, then check the Windows firewall. #{tcp_first()}"}
   ]
@@ -192,7 +229,8 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:seed_unresolved, [expected: true],
      "A service may not list any node yet, so the name is tried again every second"},
     {:local_only, [expected: true],
-     "Nothing to do if all nodes run on this machine, as in development. To find other hosts, all nodes need the same secret"},
+     "Nothing to do if all nodes run on this machine, as in development. " <>
+       "To find other hosts, all nodes need the same secret"},
     {:cookie_weak, [started_by: :release],
      "Set RELEASE_COOKIE to the output of `openssl rand -hex 32`. #{splits()}"}
   ]

@@ -9,11 +9,14 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @overload "If the nodes are short of CPU, give them more, or raise net_setuptime"
 
-  @same_kind "If the nodes belong together, give them the same kind of name: --sname app, or --name app@ADDRESS. #{left_out()}. #{keep_apart()}"
+  @same_kind "If the nodes belong together, give them the same kind of name: " <>
+               "--sname app, or --name app@ADDRESS. #{left_out()}. #{keep_apart()}"
 
-  @same_carrier "If it belongs to this cluster, start both nodes with -proto_dist inet_tls, or neither. #{left_out()}. #{keep_apart()}"
+  @same_carrier "If it belongs to this cluster, start both nodes with -proto_dist inet_tls, " <>
+                  "or neither. #{left_out()}. #{keep_apart()}"
 
-  @by_dns "Give {host} its right address in the DNS or in /etc/hosts, or give all nodes a secret and resolve: true. #{in_rounds()}"
+  @by_dns "Give {host} its right address in the DNS or in /etc/hosts, or give all nodes a " <>
+            "secret and resolve: true. #{in_rounds()}"
 
   @host [
     {:not_alive, :warning, "this node has no name, so it sends no heartbeats and can't connect",
@@ -34,7 +37,8 @@ defmodule NativeGossip.Diagnosis.Table do
      "Check the options multicast_addr and multicast_if"},
     {:join_limit, :warning,
      "can't join {group} on {missing} of {of} interfaces, including {some}: {text}",
-     "List the interfaces you need in multicast_if. On Linux, you can raise net.ipv4.igmp_max_memberships"},
+     "List the interfaces you need in multicast_if. " <>
+       "On Linux, you can raise net.ipv4.igmp_max_memberships"},
     {:send_by, :warning, "can't send to {target} on {interface}: {text}",
      "Check this host's routes, and what its firewall lets out. #{tcp_first()}"},
     {:send_to, :warning, "can't send to {target}: {text}",
@@ -48,21 +52,26 @@ defmodule NativeGossip.Diagnosis.Table do
 
   @packets [
     {:undecryptable, :warning, "packets from {source} can't be decrypted with this node's secret",
-     "If the sender belongs to this cluster, give both nodes the same secret, in which quotes and whitespace count. #{left_out()}"},
+     "If the sender belongs to this cluster, give both nodes the same secret, in which " <>
+       "quotes and whitespace count. #{left_out()}"},
     {:unsealed, :warning, "heartbeats from {source} are plain, but this node has a secret",
      "If the sender belongs to this cluster, give it this node's secret. #{in_rounds()}"},
     {:signature, :warning,
      "the signature of heartbeats from {source} doesn't match this node's secret",
      "If the sender belongs to this cluster, give both nodes the same secret. #{left_out()}"},
     {:malformed, :warning, "packets from {source} aren't heartbeats that this node can read",
-     "If the sender belongs to this cluster, it probably has a secret: give this node the same one. Otherwise another program may use the port"},
+     "If the sender belongs to this cluster, it probably has a secret: " <>
+       "give this node the same one. Otherwise another program may use the port"},
     {:authenticated_gossip, :warning,
-     "packets from {source} are those of libcluster's AuthenticatedGossip, which this node can't read",
-     "If the sender belongs to this cluster, run both strategies until all nodes have this one. " <>
+     "packets from {source} are those of libcluster's AuthenticatedGossip, which this node " <>
+       "can't read",
+     "If the sender belongs to this cluster, run both strategies until all nodes have this " <>
+       "one. " <>
        "The steps are under \"From AuthenticatedGossip\" in the manual"},
     {:unsigned, :warning,
      "heartbeats from {source} aren't signed, but this node expects a signature",
-     "If the sender belongs to this cluster, give it NativeGossip.Strategy and this node's secret. While this cluster has stock nodes, set authentication: :compatible here"},
+     "If the sender belongs to this cluster, give it NativeGossip.Strategy and this node's " <>
+       "secret. While this cluster has stock nodes, set authentication: :compatible here"},
     {:name_shared, :warning, "two nodes use the name {node}", "Rename one of them"},
     {:twin, :warning, "another node at {source} uses this node's name", "Rename one of them"},
     {:clock, :warning,
@@ -72,12 +81,14 @@ defmodule NativeGossip.Diagnosis.Table do
      "heartbeats from {source} are stamped more than a minute off this node's clock",
      "Check the clocks of both hosts (NTP)"},
     {:replayed, :warning, "heartbeats from {source} were received before",
-     "Check whether the network delays and duplicates packets, or whether that host replays them"},
+     "Check whether the network delays and duplicates packets, or whether that host replays " <>
+       "them"},
     {:name, :warning, "heartbeats from {source} contain an invalid node name",
      "Check the sender. A stock node without a name sends nonode@nohost"},
     {:cluster, :info,
      "heartbeats from {source} have another cluster label than this node, which has {cluster}",
-     "If the sender belongs to this cluster, give both nodes the same cluster option, or none. #{left_out()}"},
+     "If the sender belongs to this cluster, give both nodes the same cluster option, or " <>
+       "none. #{left_out()}"},
     {:filtered, :info,
      "heartbeats from {source} have a node name that doesn't match the option allow ({allow})",
      "If the sender belongs to this cluster, add a pattern for it"},
@@ -92,16 +103,19 @@ defmodule NativeGossip.Diagnosis.Table do
     {:own_name, :warning, "it has the same name as this node", "Rename one of them"},
     {:name_form, :warning, "this node uses {domain}, and {host} isn't such a name", @same_kind},
     {:not_allowed_here, :warning, "it isn't on this node's :net_kernel.allow/1 list",
-     "If it belongs to this cluster, pass it to :net_kernel.allow/1 on this node. #{keep_apart()}"},
+     "If it belongs to this cluster, pass it to :net_kernel.allow/1 on this node. " <>
+       "#{keep_apart()}"},
     {:net_kernel_busy, :warning, "this node's net_kernel didn't answer within {timeout_ms}",
-     "Before OTP 28, a slow DNS lookup can block it, so time `getent hosts HOST` for all nodes. #{@overload}"},
+     "Before OTP 28, a slow DNS lookup can block it, so time `getent hosts HOST` for all " <>
+       "nodes. #{@overload}"},
     {:connect_crashed, :warning,
      "the topology's connect or list_nodes function crashed: {reason}",
      "Correct the option, or leave it out to use the default"},
     {:name_unresolved, :warning, "this host can't resolve {host}: {reason}", @by_dns},
     {:family, :warning,
      "this node dials over {family}, and {host} has no such address that it can use",
-     "If it belongs to this cluster, start all nodes with -proto_dist inet6_{transport}. #{splits()}. #{keep_apart()}"},
+     "If it belongs to this cluster, start all nodes with -proto_dist inet6_{transport}. " <>
+       "#{splits()}. #{keep_apart()}"},
     {:name_loopback, :warning,
      "its heartbeats come from {heard_from}, but its name leads to the loopback, and {obstacle}",
      @by_dns},
@@ -113,22 +127,27 @@ defmodule NativeGossip.Diagnosis.Table do
     {:epmd_refused, :warning, "epmd's port {epmd} refuses connections",
      "Run `epmd -names` on that host. If epmd answers there, check the firewalls"},
     {:epmd_filtered, :warning, "epmd's port {epmd} didn't answer within {timeout_ms}",
-     "Check that the host is up, then open this TCP port in the firewalls, for the cluster's network"},
+     "Check that the host is up, then open this TCP port in the firewalls, for the " <>
+       "cluster's network"},
     {:epmd_silent, :warning,
      "epmd at {epmd} accepted the connection, but didn't answer within {timeout_ms}",
-     "Run `epmd -names` on that host. If it hangs too, restart epmd: nodes register again by themselves"},
+     "Run `epmd -names` on that host. If it hangs too, restart epmd: " <>
+       "nodes register again by themselves"},
     {:epmd_foreign, :warning, "{epmd} answers, but not like epmd",
-     "Find out which program listens there, and whether that node has another ERL_EPMD_PORT than the rest"},
+     "Find out which program listens there, and whether that node has another ERL_EPMD_PORT " <>
+       "than the rest"},
     {:epmd_module, :warning,
      "{epmd_module}, which replaces epmd here, doesn't know the node's port: {reason}",
      "Check what that module knows about the node"},
     {:name_unregistered, :warning, "epmd at {epmd} doesn't know {name} (it knows {registered})",
      "Check that the node still runs, and that it uses this epmd rather than a container's"},
     {:port_refused, :warning, "its distribution port {endpoint} refuses connections",
-     "Check the firewalls, and that the node listens on this address (inet_dist_use_interface). #{same_number()}"},
+     "Check the firewalls, and that the node listens on this address " <>
+       "(inet_dist_use_interface). #{same_number()}"},
     {:port_filtered, :warning,
      "its distribution port {endpoint} didn't answer within {timeout_ms}",
-     "Open this TCP port in the firewalls, for the cluster's network. If it is open, check that the node isn't suspended"},
+     "Open this TCP port in the firewalls, for the cluster's network. " <>
+       "If it is open, check that the node isn't suspended"},
     {:silent, :warning,
      "{endpoint} accepted the connection, but didn't answer within {timeout_ms}",
      "Check whether the node is suspended (`ps` shows state T). #{@overload}"},
@@ -137,7 +156,8 @@ defmodule NativeGossip.Diagnosis.Table do
     {:tls_there, :warning, "it uses TLS, and this node doesn't", @same_carrier},
     {:tls_here, :warning, "this node uses TLS, and the other one doesn't", @same_carrier},
     {:tls_both, :warning, "the TLS handshake failed: {reason}",
-     "If it belongs to this cluster, compare the PEM files or certificates of both nodes, then their clocks. #{keep_apart()}"},
+     "If it belongs to this cluster, compare the PEM files or certificates of both nodes, " <>
+       "then their clocks. #{keep_apart()}"},
     {:not_a_node, :warning, "{endpoint} answers, but not like an Erlang node",
      "Find out which program listens there. It may have taken the port after the node stopped"},
     {:other_node, :warning, "the node at {endpoint} is {answered_as}",
@@ -145,24 +165,30 @@ defmodule NativeGossip.Diagnosis.Table do
     {:old_release, :warning, "its Erlang/OTP release is too old for this node",
      "Upgrade it: OTP 26 and later only connect to OTP 24 and later"},
     {:not_allowed, :warning, "it refuses this node",
-     "If it belongs to this cluster and already calls :net_kernel.allow/1, add this node there: a first call would shut out all others. " <>
+     "If it belongs to this cluster and already calls :net_kernel.allow/1, add this node " <>
+       "there: a first call would shut out all others. " <>
        "If it has no such call, this node's OTP is too old for it. #{keep_apart()}"},
     {:cookie, :warning, "the nodes have different cookies",
-     "Give both nodes the same cookie only if they belong to one cluster (quotes and whitespace count). #{left_out()}. #{keep_apart()}"},
+     "Give both nodes the same cookie only if they belong to one cluster (quotes and " <>
+       "whitespace count). #{left_out()}. #{keep_apart()}"},
     {:kept_apart, :warning,
-     "`global` cuts connections because of {pair}: one of them keeps restarting, or they can't reach each other",
-     "Read the status of both, and check whether one of them crashes. If one is a console or a tool, start it with --hidden, or make all host names resolve, as by DNS"},
+     "`global` cuts connections because of {pair}: " <>
+       "one of them keeps restarting, or they can't reach each other",
+     "Read the status of both, and check whether one of them crashes. If one is a console " <>
+       "or a tool, start it with --hidden, or make all host names resolve, as by DNS"},
     {:disconnected, :warning,
      "this node keeps closing the connection, and `global` logged no reason",
      "Look for calls to Node.disconnect/1, for example in another libcluster strategy"},
     {:unstable, :warning, "it keeps ending",
-     "Check in its log whether the other node crashes or restarts. Otherwise check that all nodes have the same net_ticktime, and correct only those that differ"},
+     "Check in its log whether the other node crashes or restarts. Otherwise check that all " <>
+       "nodes have the same net_ticktime, and correct only those that differ"},
     {:timed_out, :warning,
      "Erlang gave up after {timeout_ms}, although {endpoint} answers a probe",
      "Check that the other node can connect back. #{@overload}"},
     {:unknown, :warning,
      "the cause is unknown. The name, the address and the port {endpoint} are right",
-     "Search the other node's log for \"Invalid challenge reply\" (the cookie) and \"disallowed node\""},
+     "Search the other node's log for \"Invalid challenge reply\" (the cookie) and " <>
+       "\"disallowed node\""},
     {:probe_failed, :warning, "the probe itself failed: {reason}",
      "Please report this, unless the reason says what to do"},
     {:reachable, :info, "{node} answers at {endpoint}. The cookie wasn't tried",
@@ -190,23 +216,31 @@ defmodule NativeGossip.Diagnosis.Table do
     {:not_heard, :warning, "{node} doesn't hear {others}, although other nodes do",
      "Check the receiver's firewall. #{tcp_first()}"},
     {:apart, :warning, "no heartbeats pass between {node} and {others}",
-     "Compare their options, then test the path with a doctor on both hosts (options answer and to)"},
+     "Compare their options, then test the path with a doctor on both hosts (options answer " <>
+       "and to)"},
     {:lossy, :warning, "{missing} of {of} packets from {sender} were lost",
      "Look for a bad cable, a full queue or weak Wi-Fi"},
     {:multicast_lost, :warning, "{host} receives unicast, but not packets sent to {target}",
-     "Set the option seeds. If the network should forward multicast, check the switch (IGMP snooping needs a querier)"},
+     "Set the option seeds. If the network should forward multicast, check the switch (IGMP " <>
+       "snooping needs a querier)"},
     {:unicast_lost, :warning, "{host} receives packets sent to {target}, but not unicast",
      "Nothing to do, since only seeds need unicast"},
     {:to_unanswered, :warning, "no doctor answers at {host}: {reason}",
-     "Run one there with answer: true (in Mix, --answer). If one is running, check the firewalls. #{tcp_first()}"},
+     "Run one there with answer: true (in Mix, --answer). " <>
+       "If one is running, check the firewalls. #{tcp_first()}"},
     {:fell_silent, :warning, "{node} is connected, but its heartbeats have stopped",
-     "Check that the node isn't frozen or cut off. If it answers, check the switch (IGMP snooping needs a querier)"},
+     "Check that the node isn't frozen or cut off. " <>
+       "If it answers, check the switch (IGMP snooping needs a querier)"},
     {:global_stuck, :warning,
-     "`global` keeps waiting for {node}, so nodes lack each other's names, and a singleton may run twice",
-     "#{@overload}. Otherwise look for a function that hangs while it resolves a name conflict, and restart its node"},
+     "`global` keeps waiting for {node}, so nodes lack each other's names, and a singleton " <>
+       "may run twice",
+     "#{@overload}. Otherwise look for a function that hangs while it resolves a name " <>
+       "conflict, and restart its node"},
     {:mnesia_apart, :warning,
-     "{node} is connected and in this node's Mnesia schema, but Mnesia doesn't run on both together",
-     "Their copies of a table may differ, and a restart can lose rows or hide the difference. Back up each node before any restart, " <>
+     "{node} is connected and in this node's Mnesia schema, but Mnesia doesn't run on both " <>
+       "together",
+     "Their copies of a table may differ, and a restart can lose rows or hide the " <>
+       "difference. Back up each node before any restart, " <>
        "then read \"Recovery from Communication Failure\" in Mnesia's User's Guide"},
     {:start_held, :warning,
      "Await holds up this node's start: it waits for {awaited}, and is connected to {connected}",
@@ -224,17 +258,21 @@ defmodule NativeGossip.Diagnosis.Table do
     {:gone, :info, "{others} went away{since}", "Nothing to do if that was planned"},
     {:config_unknown, :warning,
      "the doctor doesn't know the nodes' config, and can't judge them without it",
-     "Run NativeGossip.Doctor.run() on a node, as with `bin/my_app rpc`. Or pass the options of the child, as in " <>
+     "Run NativeGossip.Doctor.run() on a node, as with `bin/my_app rpc`. " <>
+       "Or pass the options of the child, as in " <>
        ~S|--child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'|},
     {:alone, :info, "no other node is heard",
-     "Check that another node runs, with a name and the same port. Between subnets, in clouds and on Kubernetes, set the option seeds"}
+     "Check that another node runs, with a name and the same port. " <>
+       "Between subnets, in clouds and on Kubernetes, set the option seeds"}
   ]
 
   @seeds [
     {:seeds, :warning, "can't reach {failing} of {of} seeds, including {some}: {text}",
-     "Check the addresses, and that those hosts are up, then the routes and the firewalls. #{tcp_first()}"},
+     "Check the addresses, and that those hosts are up, then the routes and the firewalls. " <>
+       "#{tcp_first()}"},
     {:seed_unresolved, :warning, "can't resolve the seed {name}: {reason}",
-     "If it is a service, check that it lists running nodes. Otherwise check its spelling and the DNS"},
+     "If it is a service, check that it lists running nodes. " <>
+       "Otherwise check its spelling and the DNS"},
     {:seeds_cut, :warning,
      "the seeds have more than {max} addresses, and the rest get no heartbeats",
      "List fewer hosts, or a broadcast address"}
@@ -255,12 +293,16 @@ defmodule NativeGossip.Diagnosis.Table do
     {:same_topology, :warning,
      "topology {other} on this node has the same group, port and secret", "Remove one of them"},
     {:topology_twice, :warning,
-     "topology {other} runs twice with different options, so this node accepts the heartbeats of both",
-     "Keep one of them, such as the child NativeGossip or the topology in libcluster's config. If you need both, give them different names"},
+     "topology {other} runs twice with different options, so this node accepts the " <>
+       "heartbeats of both",
+     "Keep one of them, such as the child NativeGossip or the topology in libcluster's " <>
+       "config. If you need both, give them different names"},
     {:local_only, :warning,
      "there is no secret, so no nodes on other hosts or in other containers are found",
-     "Give all nodes the same secret, and restart those on one host together. If the cluster will never leave this host, " <>
-       "multicast_if: \"127.0.0.1\" ends this warning, but keeps other hosts out even with a secret, unless they are seeds"},
+     "Give all nodes the same secret, and restart those on one host together. " <>
+       "If the cluster will never leave this host, " <>
+       "multicast_if: \"127.0.0.1\" ends this warning, but keeps other hosts out even with " <>
+       "a secret, unless they are seeds"},
     {:no_seeds, :info,
      "this node runs on Kubernetes without seeds, so it may only find the pods on its own host",
      "Set the option seeds to the name of a headless service"},
@@ -268,7 +310,8 @@ defmodule NativeGossip.Diagnosis.Table do
      "with {flag}, Erlang doesn't connect the nodes that only hear a common seed",
      "Unless the seeds lead to all hosts, list them all"},
     {:secret_nil, :warning, "secret is nil, so heartbeats are plain",
-     "Read it in config/runtime.exs with System.fetch_env!/1, or remove the option if you want plain heartbeats. #{in_rounds()}"},
+     "Read it in config/runtime.exs with System.fetch_env!/1, or remove the option if you " <>
+       "want plain heartbeats. #{in_rounds()}"},
     {:secret_padded, :warning,
      "a secret starts or ends with whitespace, which counts as part of it",
      "Check whether the other nodes have that whitespace too. If they don't, trim it here. " <>
@@ -282,9 +325,11 @@ defmodule NativeGossip.Diagnosis.Table do
      "Use the output of `openssl rand -hex 32`. #{in_rounds()}"},
     {:cookie_unexpanded, :warning,
      "the cookie is the text of a shell command or variable, so anyone can guess it",
-     "An env file doesn't run commands, so put the output in RELEASE_COOKIE instead. #{splits()}"},
+     "An env file doesn't run commands, so put the output in RELEASE_COOKIE instead. " <>
+       "#{splits()}"},
     {:cookie_weak, :warning, "the cookie looks generated by Erlang, which makes it easy to crack",
-     "Pass your own cookie with --cookie, such as the output of `openssl rand -hex 32`. #{splits()}"}
+     "Pass your own cookie with --cookie, such as the output of `openssl rand -hex 32`. " <>
+       "#{splits()}"}
   ]
 
   @type group :: :host | :packets | :connection | :network | :config | :options

@@ -24,7 +24,8 @@ defmodule NativeGossip.Doctor.Text do
   defp title(facts) do
     secret = if facts.options.secret?, do: "with a secret", else: "without a secret"
 
-    "#{topology(facts.topology)}: #{address(facts.status.socket.target)}, #{secret}, #{facts.seconds} s"
+    "#{topology(facts.topology)}: " <>
+      "#{address(facts.status.socket.target)}, #{secret}, #{facts.seconds} s"
   end
 
   defp observations(%{status: status} = facts) do
@@ -62,7 +63,8 @@ defmodule NativeGossip.Doctor.Text do
 
   defp node_note(%{status: %{node: nil}}) do
     [
-      "to check cookies, seeds and the broadcast fallback, run NativeGossip.Doctor.run() on a node"
+      "to check cookies, seeds and the broadcast fallback, run NativeGossip.Doctor.run() on " <>
+        "a node"
     ]
   end
 

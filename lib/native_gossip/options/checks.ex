@@ -34,8 +34,8 @@ defmodule NativeGossip.Options.Checks do
 
   defp needs_secret(name, given) do
     {name,
-     "a secret as well: set option secret, or leave #{name} out (a running cluster needs the manual's rounds to add a secret)",
-     given}
+     "a secret as well: set option secret, or leave #{name} out (a running cluster needs " <>
+       "the manual's rounds to add a secret)", given}
   end
 
   # IPv6 has no broadcast.

@@ -19,7 +19,8 @@ defmodule NativeGossip.Options.Enabled do
 
       other ->
         raise ArgumentError,
-              "config :native_gossip, :enabled: expected true or false, got: #{Redacted.show(other)}"
+              "config :native_gossip, :enabled: expected true or false, got: " <>
+                "#{Redacted.show(other)}"
     end
   end
 

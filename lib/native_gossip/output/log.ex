@@ -42,7 +42,8 @@ defmodule NativeGossip.Output.Log do
   def news(:heartbeat_sent, _fields), do: "heartbeat"
 
   def news(:peer_connected, %{node: node, address: address}) do
-    "connected to #{node_name(node)} at #{address(address)}; its heartbeats come from another address"
+    "connected to #{node_name(node)} at #{address(address)}; its heartbeats come from " <>
+      "another address"
   end
 
   def news(:peer_connected, %{node: node}), do: "connected to #{node_name(node)}"
@@ -53,7 +54,8 @@ defmodule NativeGossip.Output.Log do
 
   def news(:peer_disconnected, %{node: node, reason: reason, lost_address: address})
       when reason not in [:left, :new_address] do
-    "disconnected from #{node_name(node)}: #{@disconnected[reason]}, and this host has lost the connection's address #{address(address)}"
+    "disconnected from #{node_name(node)}: #{@disconnected[reason]}, and this host has lost " <>
+      "the connection's address #{address(address)}"
   end
 
   def news(:peer_disconnected, %{node: node, heartbeats_arrive: true, address: address}) do
@@ -125,12 +127,14 @@ defmodule NativeGossip.Output.Log do
   end
 
   def news(:schedulers_crowded, %{loops: loops, schedulers: 1}) do
-    "files need the only dirty IO scheduler, so this topology polls for packets, which takes more CPU. " <>
+    "files need the only dirty IO scheduler, so this topology polls for packets, which " <>
+      "takes more CPU. " <>
       "Start the VM with +SDio #{2 * loops} to avoid that"
   end
 
   def news(:schedulers_crowded, %{loops: loops, schedulers: schedulers}) do
-    "#{loops} topologies take turns on half of the #{schedulers} dirty IO schedulers, so nodes meet " <>
+    "#{loops} topologies take turns on half of the #{schedulers} dirty IO schedulers, so " <>
+      "nodes meet " <>
       "a little later. Start the VM with +SDio #{2 * loops} to avoid that"
   end
 
@@ -139,7 +143,8 @@ defmodule NativeGossip.Output.Log do
   end
 
   defp advice(%{names_missing: true} = fields) do
-    ", but `global` hasn't got their names yet. It probably waits for a node that is dead, frozen, overloaded or shutting down, " <>
+    ", but `global` hasn't got their names yet. " <>
+      "It probably waits for a node that is dead, frozen, overloaded or shutting down, " <>
       "and that they still list. " <>
       if(fields[:on_timeout] == :fail, do: "The start fails", else: "Starting anyway")
   end
@@ -151,5 +156,6 @@ defmodule NativeGossip.Output.Log do
 
   defp advice(_fields),
     do:
-      ". The topology isn't running: put the child NativeGossip, or Cluster.Supervisor, before Await"
+      ". The topology isn't running: " <>
+        "put the child NativeGossip, or Cluster.Supervisor, before Await"
 end

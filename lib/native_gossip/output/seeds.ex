@@ -50,7 +50,8 @@ defmodule NativeGossip.Output.Seeds do
 
   defp summary(rest) do
     [
-      "#{length(rest)} more. Heard among them: #{list(Enum.flat_map(rest, & &1.heard), &address/1)}"
+      "#{length(rest)} more. Heard among them: " <>
+        "#{list(Enum.flat_map(rest, & &1.heard), &address/1)}"
     ]
   end
 end

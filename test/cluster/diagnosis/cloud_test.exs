@@ -146,8 +146,10 @@ defmodule NativeGossip.Cluster.Diagnosis.CloudTest do
 
         Namespace.run(host.enter, [
           "nft",
-          "add table ip proxy; add chain ip proxy input { type nat hook input priority 100; }; " <>
-            "add rule ip proxy input ip saddr != #{host.address} udp dport 45892 snat to #{source}"
+          "add table ip proxy; add chain ip proxy input { type nat hook input priority 100; " <>
+            "}; " <>
+            "add rule ip proxy input ip saddr != #{host.address} udp dport 45892 snat to " <>
+            "#{source}"
         ])
       end
 

@@ -146,7 +146,8 @@ defmodule NativeGossip.Cluster.Discovery.FirewallTest do
             {{10, 77, 0, 9}, @target}
           ] do
         send =
-          "{:ok, udp} = :gen_udp.open(0, ip: from); :ok = :gen_udp.send(udp, to, 45_892, inspect(from))"
+          "{:ok, udp} = :gen_udp.open(0, ip: " <>
+            "from); :ok = :gen_udp.send(udp, to, 45_892, inspect(from))"
 
         Beam.call(visitor, Code, :eval_string, [send, [from: from, to: to]])
       end

@@ -12,7 +12,8 @@ defmodule NativeGossip.Cluster.Discovery.PublishedPortsTest do
     # The second number repeats the first, since a port has to keep it.
     rules =
       for [_, ports | udp] <- Regex.scan(~r"-p 10\.0\.0\.5:([\d-]+):\1(/udp)? ", command) do
-        "nft add rule inet filter input #{if udp == [], do: "tcp", else: "udp"} dport #{ports} accept"
+        "nft add rule inet filter input #{if udp == [], do: "tcp", else: "udp"} dport " <>
+          "#{ports} accept"
       end
 
     %{flags: String.split(flags), rules: rules}

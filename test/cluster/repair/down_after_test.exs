@@ -72,7 +72,8 @@ defmodule NativeGossip.Cluster.Repair.DownAfterTest do
 
     # The question for a sign of life waits behind 10 MB.
     Beam.call(one, Code, :eval_string, [
-      "spawn(fn -> for _ <- 1..100, do: send({:nobody, #{inspect(other.name)}}, <<0::800_000>>) end)"
+      "spawn(fn -> for _ <- 1..100, do: " <>
+        "send({:nobody, #{inspect(other.name)}}, <<0::800_000>>) end)"
     ])
 
     Load.await_stuck(one)
