@@ -1,7 +1,16 @@
 defmodule NativeGossip.ClusterMap do
   @moduledoc """
   The cluster at a glance, as returned by `NativeGossip.map/2`. IEx and `IO.puts/1` print it as
-  text, [as in the manual](deploying.md#check).
+  text, [as in the manual](deploying.md#check):
+
+      NativeGossip.map(:lan) |> IO.puts()
+
+  To print one of its findings, call `NativeGossip.Finding.sentence/1`. They are plain maps, so
+  `to_string/1` doesn't take them.
+
+  The map leaves out advice about a node's options, such as a short secret, since that says
+  nothing about the cluster. `NativeGossip.status/1` on that node has it. Only the map of a node
+  that knows of no other keeps the advice that may explain why.
 
   Up to 512 nodes are asked. Text and HTML show up to 200, starting with those that have findings.
 
@@ -50,9 +59,14 @@ defmodule NativeGossip.ClusterMap do
         }
 
   @typedoc """
-  The fields of `NativeGossip.Finding` except `facts`, plus `sentence`, `seen_by` (the nodes that
-  report it), and `faulty` (those that have the problem, if that is known). `kind` and `note` are
-  deprecated in favour of `code` and `level`.
+  A map with the fields of `NativeGossip.Finding` except `facts`, and with these:
+
+    * `faulty`: the nodes that have the problem, if that is known. Look at these first
+    * `seen_by`: the nodes that report it, which may well be healthy
+    * `sentence`: the finding as the log prints it
+
+  Here, `nodes` includes those of `seen_by`, besides the nodes that the finding is about. `kind`
+  and `note` are deprecated in favour of `code` and `level`.
   """
   @type finding :: map
 
@@ -90,9 +104,9 @@ defmodule NativeGossip.ClusterMap do
     :unknown_option
   ]
 
-  # Leaves out advice with one of the `omitted` codes. By default that is advice about a node's
-  # options, which says nothing about the cluster. The map of a node that knows of no other keeps
-  # what may explain that.
+  # Builds the map from a survey, without the advice that has one of the `omitted` codes. By
+  # default that is advice about a node's options. If the node knows of no other, the codes of
+  # `@may_isolate` stay, because they may explain why.
   @doc false
   @spec assemble(Survey.t(), DateTime.t(), omitted :: [atom]) :: t
   def assemble(survey, at, omitted \\ Table.codes(:options)) do
@@ -113,20 +127,47 @@ defmodule NativeGossip.ClusterMap do
 
   @doc """
   Returns whether all connected nodes answered. Nodes without native_gossip count as answering.
+
+  ## Examples
+
+      NativeGossip.map(:lan) |> NativeGossip.ClusterMap.complete?()
+      #=> true
+
   """
   @spec complete?(t) :: boolean
   def complete?(map), do: not Enum.any?(map.nodes, &(&1.status in [:no_answer, :failed]))
 
-  @doc "Formats the map for a terminal."
+  @doc """
+  Formats the map for a terminal.
+
+  ## Examples
+
+      NativeGossip.map(:lan) |> NativeGossip.ClusterMap.text()
+      #=> "lan: 2 nodes, 2 answered. Asked by a@10.0.0.5, ..."
+
+  """
   @spec text(t) :: String.t()
   def text(map), do: Text.text(LegacyResults.cluster_map(map))
 
-  @doc "Formats the map as a self-contained HTML page without scripts."
+  @doc """
+  Formats the map as a self-contained HTML page without scripts.
+
+  ## Examples
+
+      File.write!("cluster.html", NativeGossip.ClusterMap.html(NativeGossip.map(:lan)))
+
+  """
   @spec html(t) :: String.t()
   def html(map), do: Html.html(LegacyResults.cluster_map(map))
 
   @doc """
   Returns a map that any JSON encoder accepts. `hears` is a list there, and `complete` is added.
+
+  ## Examples
+
+      NativeGossip.map(:lan) |> NativeGossip.ClusterMap.to_map()
+      #=> %{topology: "lan", complete: true, nodes: [...], findings: [], ...}
+
   """
   @spec to_map(t) :: map
   def to_map(%__MODULE__{} = map) do
@@ -143,7 +184,15 @@ defmodule NativeGossip.ClusterMap do
     %{node | hears: node.hears |> Map.values() |> Enum.sort_by(& &1.name)}
   end
 
-  @doc "Formats the map as one line of JSON."
+  @doc """
+  Formats the map as one line of JSON.
+
+  ## Examples
+
+      NativeGossip.map(:lan) |> NativeGossip.ClusterMap.json()
+      #=> ~s({"at":"2026-12-30T10:00:00Z","complete":true,"findings":[],...})
+
+  """
   @spec json(t) :: String.t()
   def json(map), do: map |> to_map() |> Json.encode()
 

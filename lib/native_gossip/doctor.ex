@@ -46,6 +46,15 @@ defmodule NativeGossip.Doctor do
 
   Raises `ArgumentError` if an option is invalid or the topology is unknown, and `RuntimeError` if
   the VM has no file descriptors left.
+
+  ## Examples
+
+      report = NativeGossip.Doctor.run(topology: :lan, seconds: 10)
+      IO.puts(report)
+
+      Enum.map(report.findings, & &1.code)
+      #=> [:epmd_refused]
+
   """
   @spec run([option]) :: Report.t()
   def run(options \\ []) do

@@ -40,6 +40,12 @@ defmodule NativeGossip.Epmd do
   @doc """
   Returns the address at which to dial the node `name@host`, and its port if epmd needn't be
   asked.
+
+  ## Examples
+
+      iex> NativeGossip.Epmd.address_please(~c"app", {10, 0, 0, 6}, :inet)
+      {:ok, {10, 0, 0, 6}}
+
   """
   @spec address_please(charlist, charlist | :inet.ip_address(), :inet | :inet6) ::
           {:ok, :inet.ip_address()}

@@ -10,7 +10,7 @@ defmodule NativeGossip.Finding do
   problem with the same code and the same sentence:
 
       for finding <- NativeGossip.status(:lan).findings, do: IO.puts(finding)
-      # [cookie] no connection to :"b@10.0.0.6": the nodes have different cookies. Give both nodes the same cookie only if …
+      # [cookie] no connection to :"b@10.0.0.6": the nodes have different cookies. …
 
   | field | meaning |
   |---|---|
@@ -76,6 +76,13 @@ defmodule NativeGossip.Finding do
   @doc """
   Returns a finding of a status, a doctor's report or a `NativeGossip.ClusterMap` as the log
   prints it.
+
+  ## Examples
+
+      iex> finding = %{code: :twin, seen: "a name is taken", fix: "Rename one of them"}
+      iex> NativeGossip.Finding.sentence(finding)
+      "[twin] a name is taken. Rename one of them"
+
   """
   @spec sentence(map) :: String.t()
   def sentence(finding) do

@@ -3,10 +3,7 @@ defmodule NativeGossip.Options do
   Validates the options of `NativeGossip.Strategy`, which lists them.
 
   The strategy does this when it starts. You can call it yourself to check a config before you
-  deploy it:
-
-      NativeGossip.Options.validate!([port: 0], :lan)
-      ** (ArgumentError) topology :lan, option :port of NativeGossip.Strategy: expected an integer from 1 to 65535, got: 0
+  deploy it.
   """
 
   alias NativeGossip.Options.{Checks, Keys, Redacted, Schema, Type}
@@ -49,6 +46,12 @@ defmodule NativeGossip.Options do
 
   @doc """
   Returns the options as a Markdown table.
+
+  ## Examples
+
+      iex> NativeGossip.Options.table() |> String.split("\\n") |> hd()
+      "| option | default | forms | meaning |"
+
   """
   @spec table() :: String.t()
   def table do
@@ -67,6 +70,16 @@ defmodule NativeGossip.Options do
   Raises `ArgumentError` if a value is wrong, or if a key is a near miss of an option that
   protects the cluster. The message says what was given and what was expected, and never shows a
   secret.
+
+  ## Examples
+
+      iex> NativeGossip.Options.validate!([port: "4000"], :lan).port
+      4000
+
+      NativeGossip.Options.validate!([port: 0], :lan)
+      #=> ** (ArgumentError) topology :lan, option :port of NativeGossip.Strategy: expected an
+      #=>    integer from 1 to 65535, got: 0
+
   """
   @spec validate!(keyword, topology :: atom) :: t
   def validate!(config, topology) do

@@ -3,7 +3,7 @@ defmodule NativeGossip.Peer do
   A node that a topology has heard, as returned by `NativeGossip.peers/1`.
 
       NativeGossip.peers(:lan)
-      #=> [#NativeGossip.Peer<"b@10.0.0.6" connected, heard 0.3 s ago from 10.0.0.6:45892 on eth0, plain>]
+      #=> [#NativeGossip.Peer<"b@10.0.0.6" connected, heard 0.3 s ago from 10.0.0.6:45892 ...>]
 
   | field | meaning |
   |---|---|
@@ -101,6 +101,12 @@ defmodule NativeGossip.Peer do
   Returns a map that any JSON encoder accepts.
 
   `state` is always an atom there. `until_ms` and `failures` are nil unless it is `:backing_off`.
+
+  ## Examples
+
+      NativeGossip.peers(:lan) |> Enum.map(&NativeGossip.Peer.to_map/1)
+      #=> [%{name: "b@10.0.0.6", state: :connected, address: "10.0.0.6", heard_ms: 312, ...}]
+
   """
   @spec to_map(t) :: map
   def to_map(%__MODULE__{} = peer) do
@@ -119,7 +125,16 @@ defmodule NativeGossip.Peer do
 
   @titles ["name", "state", "heard", "from", "interface", "sends", "lost", "clock"]
 
-  @doc "Formats peers as a table for `IO.puts/1`."
+  @doc """
+  Formats peers as a table for `IO.puts/1`.
+
+  ## Examples
+
+      NativeGossip.peers(:lan) |> NativeGossip.Peer.table() |> IO.puts()
+      # name          state      heard      from            interface  sends  lost  clock
+      # "b@10.0.0.6"  connected  0.3 s ago  10.0.0.6:45892  eth0       plain  -     -
+
+  """
   @spec table([t]) :: String.t()
   def table(peers), do: [@titles | Enum.map(peers, &row/1)] |> columns() |> Enum.join("\n")
 

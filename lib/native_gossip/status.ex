@@ -147,6 +147,12 @@ defmodule NativeGossip.Status do
 
   Addresses become strings like `"10.0.0.5:45892"`, the incarnation becomes hexadecimal, and
   findings lose their `facts`.
+
+  ## Examples
+
+      NativeGossip.status(:lan) |> NativeGossip.Status.to_map()
+      #=> %{topology: :lan, node: :"a@10.0.0.5", peers: %{connected: 2, ...}, findings: [], ...}
+
   """
   @spec to_map(t) :: map
   def to_map(%__MODULE__{} = status) do

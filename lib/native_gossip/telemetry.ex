@@ -7,11 +7,48 @@ defmodule NativeGossip.Telemetry do
   @moduledoc """
   The `:telemetry` events and metrics of `NativeGossip.Strategy`.
 
-      event = [:native_gossip, :peer, :unreachable]
-      :telemetry.attach("my_app.unreachable", event, &MyApp.page/4, nil)
-
   A *peer* is a node whose heartbeats a topology has accepted. Connections to other nodes, such as
   a remote console, cause no events.
+
+  ## Examples
+
+  This handler counts lost connections, but not those to peers that said goodbye, as in a deploy:
+
+      defmodule MyApp.Losses do
+        @event [:native_gossip, :peer, :disconnected]
+
+        def attach do
+          losses = :counters.new(1, [])
+          :ok = :telemetry.attach(__MODULE__, @event, &__MODULE__.handle/4, losses)
+          losses
+        end
+
+        def handle(_event, _measurements, %{reason: :left}, _losses), do: :ok
+        def handle(_event, _measurements, _metadata, losses), do: :counters.add(losses, 1, 1)
+      end
+
+  This one replaces our log with its own lines. Attach it before the topology starts:
+
+      defmodule MyApp.ClusterLog do
+        require Logger
+        alias NativeGossip.Events
+
+        def attach do
+          names = Map.new(Events.names(), &{Events.telemetry(&1), &1})
+          :ok = NativeGossip.Telemetry.detach_log()
+          :telemetry.attach_many(__MODULE__, Map.keys(names), &__MODULE__.handle/4, names)
+        end
+
+        def handle(event, measurements, metadata, names) do
+          name = Map.fetch!(names, event)
+          fields = Map.merge(measurements, metadata)
+
+          case Events.level(name, fields) do
+            :debug -> :ok
+            level -> Logger.log(level, "cluster: " <> Events.sentence(name, fields))
+          end
+        end
+      end
 
   ## Where handlers run
 
@@ -21,8 +58,8 @@ defmodule NativeGossip.Telemetry do
   topology stops are lost. Only a topology that starts with a warning waits for its handlers, for
   a second at most.
 
-  Three events are emitted by the process that causes them instead: the one that calls
-  `NativeGossip.drain/1` or `poll/0`, and the supervisor that starts `NativeGossip.Await`.
+  Three events are exceptions. The handlers for `NativeGossip.drain/1` and `poll/0` run in the
+  process that calls these, and those for `NativeGossip.Await` in the supervisor that starts it.
 
   ## Events
 
@@ -46,14 +83,21 @@ defmodule NativeGossip.Telemetry do
   @log "native_gossip.log"
   @logged Map.new(Events.names() -- [:cluster_polled], &{Events.telemetry(&1), &1})
 
-  @doc "Returns the names of all events."
+  @doc """
+  Returns the names of all events.
+
+  ## Examples
+
+      iex> [:native_gossip, :peer, :connected] in NativeGossip.Telemetry.events()
+      true
+
+  """
   @spec events() :: [[atom, ...]]
   def events, do: Enum.map(Events.names(), &Events.telemetry/1)
 
   @doc """
-  Emits `[:native_gossip, :cluster, :polled]` for each topology. Call it from `:telemetry_poller`:
-
-      {:telemetry_poller, measurements: [{NativeGossip.Telemetry, :poll, []}], period: 10_000}
+  Emits `[:native_gossip, :cluster, :polled]` for each topology. Call it from `:telemetry_poller`.
+  The event has these measurements:
 
     * `connected_nodes`: the length of `Node.list/0`. Compare this with the size of your cluster
     * `connected_peers`: peers that are connected. With one common seed, most nodes never hear
@@ -62,6 +106,11 @@ defmodule NativeGossip.Telemetry do
     * `findings`: the warnings among the findings of `NativeGossip.status/1`
 
   A topology that doesn't answer counts as one finding, with `Node.list/0` as its connected peers.
+
+  ## Examples
+
+      {:telemetry_poller, measurements: [{NativeGossip.Telemetry, :poll, []}], period: 10_000}
+
   """
   @spec poll() :: :ok
   def poll, do: Enum.each(Directory.all(), &poll/1)
@@ -98,6 +147,11 @@ defmodule NativeGossip.Telemetry do
   `node` for clocks.
 
   Raises if your application doesn't depend on `:telemetry_metrics`.
+
+  ## Examples
+
+      {Telemetry.Metrics.ConsoleReporter, metrics: NativeGossip.Telemetry.metrics()}
+
   """
   @spec metrics() :: [struct]
   def metrics do
@@ -148,6 +202,12 @@ defmodule NativeGossip.Telemetry do
   Lines carry the Logger metadata `topology`, `finding` (the code), `node` (the node that the line
   is about, as a string) and `peer` (the same, unless that is this node). If your application sets
   one of these keys itself, its value stays.
+
+  ## Examples
+
+      iex> NativeGossip.Telemetry.attach_log()
+      :ok
+
   """
   @spec attach_log() :: :ok
   def attach_log do
@@ -161,6 +221,12 @@ defmodule NativeGossip.Telemetry do
   @doc """
   Stops logging events, for example to log them with your own handler and `NativeGossip.Events`.
   `NativeGossip.Await` still logs why it holds up or fails a start.
+
+  ## Examples
+
+      NativeGossip.Telemetry.detach_log()
+      #=> :ok
+
   """
   @spec detach_log() :: :ok
   def detach_log do

@@ -25,7 +25,14 @@ defmodule NativeGossip.Doctor.Report do
     %__MODULE__{facts: facts, findings: Enum.map(findings, &Doctor.Finding.from/1), notes: notes}
   end
 
-  @doc "Formats the report as text, optionally with colours."
+  @doc """
+  Formats the report as text, optionally with colours.
+
+  ## Examples
+
+      NativeGossip.Doctor.run() |> NativeGossip.Doctor.Report.text(true) |> IO.puts()
+
+  """
   @spec text(t, ansi? :: boolean) :: String.t()
   def text(%__MODULE__{} = report, ansi? \\ false) do
     Text.text(LegacyResults.facts(report.facts), report.findings, notes(report), ansi?)
@@ -34,6 +41,12 @@ defmodule NativeGossip.Doctor.Report do
   @doc """
   Formats the report as one line of JSON, with the keys `ok`, `nodes_heard`, `findings`, `notes`
   and `facts`.
+
+  ## Examples
+
+      NativeGossip.Doctor.run() |> NativeGossip.Doctor.Report.json()
+      #=> ~s({"facts":{...},"findings":[],"nodes_heard":2,"notes":[],"ok":true})
+
   """
   @spec json(t) :: String.t()
   def json(%__MODULE__{} = report) do
