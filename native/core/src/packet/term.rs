@@ -92,10 +92,11 @@ fn contents(tag: u8, size: usize) -> Option<(usize, usize)> {
         NEW_FLOAT => (0, 8),
         FLOAT => (0, 31),
         STRING | BINARY => (0, size),
-        // One more byte has the number of bits, or the sign.
+        // An extra byte precedes the data: the number of bits in a bitstring's last byte, or the
+        // sign of an integer.
         BIT_BINARY | SMALL_BIG | LARGE_BIG => (0, size.checked_add(1)?),
         NIL => (0, 0),
-        // One more term is the tail.
+        // The elements are followed by one more term, the list's tail.
         LIST => (size.checked_add(1)?, 0),
         SMALL_TUPLE | LARGE_TUPLE => (size, 0),
         MAP => (size.checked_mul(2)?, 0),
@@ -103,7 +104,7 @@ fn contents(tag: u8, size: usize) -> Option<(usize, usize)> {
         NEW_PID | V4_PORT => (1, 12),
         NEW_PORT => (1, 8),
         NEWER_REFERENCE => (1, 4 + 4 * size),
-        // Its size counts itself.
+        // The size of a fun includes the four bytes of the size field.
         NEW_FUN => (0, size.checked_sub(4)?),
         EXPORT => (3, 0),
         _ => return None,

@@ -1,20 +1,25 @@
-//! Messages to single nodes, within a heartbeat that all nodes hear.
+//! A *mention* is an entry in a signed heartbeat's trailer that addresses one *incarnation*, which
+//! is the random number that identifies one run of a node. All nodes receive the heartbeat, but
+//! only that node acts on the mention.
 //!
-//! On the wire a mention is a number without a tag. Only the node whose incarnation went into it
-//! can tell its kind.
+//! On the wire, a mention is a number that is computed from the incarnation, with no tag for its
+//! kind. A node finds the mentions that address it, and their kinds, by comparing the numbers with
+//! what its own incarnation would yield.
 
 use std::ops::Deref;
 
 use crate::util::WallTime;
 
-/// With eight mentions, a trailer has 114 bytes without its sender.
+/// The most mentions in one heartbeat. With eight, a trailer takes 114 of its 255 bytes, not
+/// counting the section that describes the sender.
 pub const MAX_MENTIONS: usize = 8;
 
 /// A message to the node with this incarnation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mention {
-    /// "I have heard you." That proves our heartbeat to be new, and the node mentions us in turn to
-    /// prove its own. A node that doesn't know us yet also takes it as a request to dial us at
+    /// "I have heard you." We can only know the node's incarnation from its heartbeats, so this
+    /// proves that our heartbeat isn't an old recording. The node then mentions us, to prove the
+    /// same of its own. A node that doesn't know us yet also takes this as a request to dial us at
     /// once.
     Heard { incarnation: u64 },
     /// "Send heartbeats."
@@ -49,8 +54,9 @@ impl MentionList {
         self.contains(&mention.number())
     }
 
-    /// Reads each number as a [`Mention::Twin`] to this incarnation. Any other mention yields an
-    /// implausible stamp.
+    /// Decodes every mention as if it were a [`Mention::Twin`] to this incarnation, and returns the
+    /// stamps. Any other mention decodes to an implausible stamp, which the caller has to filter
+    /// out.
     pub(crate) fn twin_stamps(&self, incarnation: u64) -> impl Iterator<Item = WallTime> {
         self.iter().map(move |number| WallTime::from_millis(number ^ incarnation))
     }
