@@ -2,22 +2,22 @@
 //!
 //! | row | in state | on | next state |
 //! |---|---|---|---|
-//! | 1 | `Idle` | `Heard` | `Queued`, for the end of the pause that follows a failure |
+//! | 1 | `Idle` | `Heard` | `Queued`, due when the pause after the last failure ends |
 //! | 2 | `Up`, and a recheck is due | `Heard` | `Up`, with the recheck queued |
 //! | 3 | `Queued` | `Restarted` or `Goodbye` | `Idle` |
-//! | 4 | `Queued` | `Hurry` | `Queued`, for now |
+//! | 4 | `Queued` | `Hurry` | `Queued`, due at once |
 //! | 5 | `Queued` | `Turn` | `Dialling` |
 //! | 6 | `Up` | `Turn` | `Up`, with no recheck before the next report |
 //! | 7 | any | `Connected` | `Up` |
 //! | 8 | any | `Unreachable` | `Idle` |
 //! | 9 | `Up` | `Restarted` | `Up`, in doubt for a second |
 //! | 10 | `Up`, in doubt | `Ended`, since the connection closed | `Queued`, as in row 1 |
-//! | 11 | any but `Idle` | `Ended`, since this host has moved | `Queued`, as in row 1 |
+//! | 11 | any but `Idle` | `Ended`, since this host has a new address | `Queued`, as in row 1 |
 //! | 12 | any | `Ended` | `Idle` |
 //! | 13 | any | anything else | the same |
 //!
-//! A *recheck* announces a connected peer again. Only a custom `connect` or `list_nodes` needs
-//! that, because it may drop a peer without a report.
+//! A *recheck* announces a connected peer again, which means that Elixir is asked to connect to it.
+//! Only a custom `connect` or `list_nodes` needs that, because it may drop a peer without a report.
 //!
 //! A connection is *in doubt* when its peer has just restarted. If the peer's host has rebooted,
 //! the connection is dead, and closes as soon as Elixir sends something over it.
@@ -57,18 +57,18 @@ pub(super) struct Up {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Recheck {
     Never,
-    /// With its first heartbeat from this time on.
+    /// The peer's first heartbeat at or after this time queues the recheck.
     After(Time),
     Queued(Time),
 }
 
-/// An entry in the queue of dials.
+/// A peer's turn in the queue of dials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Turn {
     pub(super) at: Time,
     /// The peer has had a turn before: an attempt or a connection has failed, or this is a recheck.
     pub(super) is_retry: bool,
-    /// The peer has a head start.
+    /// Our dial is delayed, so that the peer can dial first.
     pub(super) yields: bool,
 }
 
@@ -83,7 +83,7 @@ pub(super) enum Input {
     Goodbye,
     /// Another peer has connected, so the network may be back: skip the rest of the pause.
     Hurry,
-    /// The peer is being announced.
+    /// The peer's turn has come, and it is being announced to Elixir.
     Turn,
     Connected {
         is_watched: bool,
@@ -123,7 +123,8 @@ impl Connection {
         change
     }
 
-    /// Keeps the history from which pauses and problems follow.
+    /// Records the input in the history of failures, which determines the pause before the next
+    /// dial and the problems in the status. Returns what has changed.
     fn record(&mut self, now: Time, input: Input) -> Option<Change> {
         match input {
             Input::Heard { .. } | Input::Hurry | Input::Turn => None,
@@ -204,8 +205,8 @@ impl Connection {
         })
     }
 
-    /// The peer was heard, so it is no longer missed. If it `was_overdue`, its losses were an
-    /// outage that is over.
+    /// The peer was heard, so it is no longer missed. If its heartbeats were overdue, an outage has
+    /// just ended, so the connections that were lost until now no longer count as unstable.
     pub(super) fn peer_heard(&mut self, was_overdue: bool) {
         self.lost_at = None;
         if was_overdue {
@@ -250,10 +251,10 @@ impl Connection {
         }
     }
 
-    /// Whether it was lost, and now waits for the peer to dial.
+    /// Whether the connection was lost, and we are now giving the peer time to dial first.
     ///
-    /// Each heartbeat gets an answer meanwhile: a busy peer notices the loss late, and must hear us
-    /// after that.
+    /// Meanwhile we answer each of its heartbeats with one of ours. A busy peer notices the loss
+    /// late, and only dials if it hears us after that.
     pub(super) fn awaits_reunion(&self) -> bool {
         self.turn().is_some_and(|turn| turn.yields && turn.is_retry)
     }

@@ -59,7 +59,8 @@ impl Peers {
         self.table.get_key_value(name).map(|(node, peer)| (node, peer.window()))
     }
 
-    /// `None` if the peer doesn't sign.
+    /// How many of the peer's heartbeats were received and lost. `None` if the peer is unknown or
+    /// doesn't sign.
     pub(crate) fn loss(&self, node: &NodeName) -> Option<Loss> {
         self.table.get(node)?.total_loss()
     }

@@ -11,8 +11,8 @@ use crate::{
 };
 
 impl Peer {
-    /// Whether it is neither silent nor lost. So a node that was killed stops counting as soon as
-    /// its connection ends.
+    /// Whether the peer counts as heard: its last heartbeat is recent enough, and its connection
+    /// wasn't lost since. So a node that was killed stops counting as soon as its connection ends.
     pub(crate) fn is_heard(&self, now: Time, silence: Silence) -> bool {
         self.unheard_for(now) <= silence.silent && self.connection.lost_at().is_none()
     }
@@ -51,7 +51,8 @@ impl Peer {
         problems
     }
 
-    /// The problem of its connection. One that keeps ending is also reported between its losses.
+    /// The problem of the peer's connection, as the status shows it. If its connections keep
+    /// ending, that is also reported while one of them is up.
     fn reported_problem(&self, now: Time) -> Option<(Problem, Time)> {
         let unstable_since = self.connection.failures().unstable_since(now);
         self.connection_problem(now).or(unstable_since.map(|since| (Problem::Unstable, since)))
