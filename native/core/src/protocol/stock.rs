@@ -1,4 +1,5 @@
-//! When nodes of the stock strategy need copies of our heartbeats.
+//! When nodes of the *stock strategy*, libcluster's `Cluster.Strategy.Gossip`, need copies of our
+//! heartbeats.
 //!
 //! Today's stock strategy ignores a heartbeat with any byte after the term. So it gets a *stock
 //! copy*, which only has the name. Copies double our packets, and our own releases before 0.4.0
@@ -13,19 +14,23 @@ use crate::{
     util::Time,
 };
 
-/// A stock node that wasn't heard for this long is gone. That is six of its longest gaps.
+/// A stock node counts as gone if it wasn't heard for this long, which is six times the longest gap
+/// between its heartbeats.
 const GONE_AFTER: Duration = Duration::from_secs(30);
 
-/// Nodes of ours answer a burst within this time, although they dial first.
+/// Nodes that run this library answer a burst of heartbeats within this time, even if they delay
+/// the answer in order to dial us first.
 const ANSWERED_WITHIN: Duration = HEAD_START.saturating_mul(2);
 
 pub(super) struct Stock {
     is_welcome: bool,
-    /// A label or `allow` keeps some nodes out, which a copy would invite.
+    /// Whether the option `cluster` or `allow` keeps some nodes out. Any stock node that reads a
+    /// copy dials us, so we then send no copies just because we are alone.
     is_selective: bool,
     /// Until then, a stock node counts as present.
     present_until: Time,
-    /// From then on, having no peer means that no node of ours is listening.
+    /// When the answers to our last burst should have arrived. If we still have no peer then, no
+    /// node that runs this library is listening.
     unanswered_from: Time,
 }
 
@@ -46,12 +51,14 @@ impl Stock {
         self.is_welcome && was_absent
     }
 
-    /// A burst begins, and may reach nodes of ours that don't know us yet.
+    /// Called when we begin a burst of heartbeats. It may reach nodes of this library that don't
+    /// know us yet, so we wait for their answers before we count as alone.
     pub(super) fn await_answers(&mut self, now: Time) {
         self.unanswered_from = now + ANSWERED_WITHIN;
     }
 
-    /// A stock node never answers, so a node that is alone sends copies without having heard one.
+    /// Whether to send copies now. We do while we hear a stock node. But a stock node never answers
+    /// a heartbeat, so a node that is alone also sends copies without having heard one.
     pub(super) fn needs_copies(&self, now: Time, is_alone: bool) -> bool {
         let may_be_unheard = is_alone && !self.is_selective && now >= self.unanswered_from;
         self.is_welcome && (now < self.present_until || may_be_unheard)

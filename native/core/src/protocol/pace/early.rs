@@ -1,9 +1,10 @@
 //! Early heartbeats, for nodes that should hear us soon.
 //!
-//! Answers and bursts share one budget, so they can never cause a storm. It is a token bucket whose
-//! refill time grows with the cluster. An answer costs one token, and so does a whole burst, after
-//! its last heartbeat. A burst that further requests prolong pays for every four heartbeats, and
-//! pauses if the bucket is empty.
+//! An *answer* is one early heartbeat, and a *burst* is four. Both draw on one budget, so they can
+//! never cause a storm of packets. The budget is a token bucket whose refill time grows with the
+//! cluster. An answer costs one token. So does a whole burst, which pays after its last heartbeat.
+//! If further requests prolong a burst, it pays a token for every four heartbeats, and pauses while
+//! the bucket is empty.
 //!
 //! The tokens aren't counted. The bucket stores when it will be full again, and each token that is
 //! taken moves that time by one refill time.
@@ -23,8 +24,8 @@ const BURST_GAP: Duration = Duration::from_millis(50);
 /// A random time up to this is added to each gap within a burst.
 const BURST_SPREAD: Duration = Duration::from_millis(300);
 
-/// Two early heartbeats are at least this far apart, and at least half a slot, so that one
-/// heartbeat answers all the newcomers that were heard in between.
+/// Two early heartbeats are at least this far apart, and at least half a slot (see `mod.rs`), so
+/// that one heartbeat answers all the newcomers that were heard in between.
 const SHORTEST_GAP: Duration = Duration::from_millis(10);
 
 /// The tokens of a full budget.
@@ -33,8 +34,8 @@ const CAPACITY: u32 = 30;
 /// The time in which a small cluster's budget gains a token.
 const SHORTEST_REFILL: Duration = Duration::from_secs(1);
 
-/// The budget saves up the tokens of this time at most. So a large cluster, whose refill is slow,
-/// has fewer at once.
+/// The bucket holds no more tokens than it gains in this time. In a large cluster the refill is
+/// slow, so a full bucket has fewer than [`CAPACITY`].
 const LONGEST_CREDIT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug, Default)]
@@ -72,7 +73,8 @@ impl Early {
         now.max(in_budget_at).max(apart_at)
     }
 
-    /// Requests merge: the earliest time and the greatest number win.
+    /// Requests this many early heartbeats, beginning at `at`. If a request is already pending, the
+    /// two are merged, keeping the earlier time and the greater number.
     pub(super) fn request(&mut self, at: Time, heartbeats: u8) {
         self.due = Some(self.due.map_or(at, |due| due.min(at)));
         self.left = self.left.max(heartbeats);
@@ -91,7 +93,8 @@ impl Early {
         }
     }
 
-    /// The early heartbeat was sent. Pays if that is due, and schedules the next one of a burst.
+    /// Called when an early heartbeat was sent. Takes a token if it was the last one or the fourth
+    /// unpaid one, and schedules the next heartbeat of a burst.
     fn advance(&mut self, now: Time, slot: Duration, rng: &mut impl Rng) {
         self.sent_at = now;
         self.left = self.left.saturating_sub(1);

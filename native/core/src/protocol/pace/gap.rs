@@ -31,7 +31,8 @@ impl Gap {
         self.ends = at;
     }
 
-    /// Shortens it as if it had been drawn from gaps of up to `longest`.
+    /// Shortens the gap to the length that the same random draw gives in a range from zero to
+    /// `longest`. This never lengthens the gap, or moves its end into the past.
     pub(super) fn shrink(&mut self, now: Time, longest: Duration) {
         let ends = self.began + longest.mul_f64(self.chance);
         self.ends = self.ends.min(ends.max(now));

@@ -16,9 +16,9 @@
 //!
 //! No request ever postpones a deadline, so the order of requests doesn't matter.
 //!
-//! A cluster sends about [`CLUSTER_HEARTBEATS_PER_SECOND`] in all. A *slot* is the time in which
-//! each node may send one of them. A gap is half of the longest gap on average, so the longest gap
-//! must be at least two slots.
+//! The whole cluster has a budget of about [`CLUSTER_HEARTBEATS_PER_SECOND`]. A *slot* is the time
+//! in which each node may send one heartbeat within that budget, so it grows with the cluster. Gaps
+//! are random and average half of the longest gap, so the longest gap must be at least two slots.
 
 mod early;
 mod gap;
@@ -40,13 +40,14 @@ use crate::{
 /// much per node.
 const SPREAD_PER_NODE: Duration = Duration::from_millis(1);
 
-/// While a peer is missed, the longest gap is this part of the time since it was lost, so it hardly
-/// prolongs an outage.
+/// While we search for a lost peer, the longest gap is the time since the loss divided by this
+/// number. Waiting for our next heartbeat then adds little to the length of an outage.
 const SEARCH_DIVISOR: u32 = 100;
 const SHORTEST_SEARCH_GAP: Duration = Duration::from_millis(250);
 
-/// All nodes search at once, and one heartbeat is enough to bring a peer back. So the longest gap
-/// is at least this much per node, which makes 50 heartbeats per second in all.
+/// All nodes search for a lost peer at the same time, and it only has to hear one of them to come
+/// back. So a search's longest gap is at least this much for each node, which limits the whole
+/// cluster to 50 heartbeats per second.
 const SEARCH_GAP_PER_NODE: Duration = Duration::from_millis(40);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +71,8 @@ pub struct Pace {
     silence: Silence,
     /// Other nodes, connected or heard lately.
     others: usize,
-    /// Until then, the gaps are those of a search although no peer is missed.
+    /// Until then, we keep the short gaps of a search even if no peer is lost, because another node
+    /// waits for our heartbeats.
     searches_until: Time,
 }
 
@@ -149,8 +151,8 @@ impl Pace {
         // Names that were only heard may be forged, so they must not lengthen the scheduled gaps.
         self.longest_gap = self.interval.max(gap_within_budget(connected + 1));
         self.silence = Silence::after(self.longest_gap);
-        // They do limit early heartbeats and searches, because nodes that start together aren't
-        // connected yet.
+        // Names that were only heard do slow down early heartbeats and searches, because nodes that
+        // start together hear each other before they are connected.
         self.others = heard.max(connected);
     }
 
@@ -181,8 +183,8 @@ impl Pace {
 
     /// Begins the search for a lost peer with an early heartbeat.
     ///
-    /// All nodes lose that peer at once. So this does nothing if one heartbeat of each would exceed
-    /// the cluster's budget for a second.
+    /// All nodes lose that peer at the same time, and each would send a heartbeat. So this does
+    /// nothing if the cluster has more nodes than its budget allows heartbeats in a second.
     pub fn announce_loss(&mut self, now: Time, rng: &mut impl Rng) {
         if self.slot() <= Duration::from_secs(1) {
             self.answer(now, rng);
@@ -249,8 +251,9 @@ impl Pace {
     /// Otherwise early heartbeats would add to the cluster's rate instead of replacing scheduled
     /// ones.
     ///
-    /// The slot counts nodes that were only heard, so it may exceed the longest gap. The cap leaves
-    /// a range to draw from.
+    /// Unlike the longest gap, the slot also counts nodes that were only heard, so it may be the
+    /// longer of the two. The result is capped at half of the longest gap, which leaves a range
+    /// from which to draw the next gap.
     fn shortest_gap_after_early(&self) -> Duration {
         self.slot().min(self.longest_gap / 2)
     }
