@@ -1,7 +1,7 @@
 defmodule NativeGossip.Topology.AloneCheck do
   @moduledoc false
-  # The facts about a node that hears no other. A status may be the NIF's own, or a
-  # `NativeGossip.Status`.
+  # Checks whether a node hears no other node, and collects facts that may explain why. A `status`
+  # argument is either the map from `Native.status/1` or a `NativeGossip.Status`.
 
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Entry, Event}
@@ -21,21 +21,28 @@ defmodule NativeGossip.Topology.AloneCheck do
       else: []
   end
 
-  # Seeds and a missing name have their own warnings.
+  # A node with seeds or without a name gets a more specific warning elsewhere.
   defp expected?(options, status) do
     options.seeds != [] or not Node.alive?() or joined_loopback?(status) or
       Address.loopback?(options.multicast_addr)
   end
 
   @doc """
-  The core counts the fallback broadcasts that aren't meant for this node, but doesn't report
-  them.
+  Whether this node has refused fallback broadcasts, which nodes send where multicast doesn't seem
+  to work. It refuses them if they are for another group, or if it doesn't use the fallback on
+  that interface.
+
+  The core counts these packets under the refusal `:cluster`, but doesn't log them. So they show
+  as a count without an entry in `last_refused`.
   """
   @spec broadcasts_refused?(status :: map) :: boolean
   def broadcasts_refused?(status),
     do: status.counters[:cluster] > 0 and status.last_refused[:cluster] == nil
 
-  @doc "Whether all seeds lead to this host alone. Only a `NativeGossip.Status` says that."
+  @doc """
+  Whether every seed only resolves to addresses of this host. This needs a `NativeGossip.Status`,
+  because the map from `Native.status/1` doesn't have that information.
+  """
   @spec own_seeds?(status :: map) :: boolean
   def own_seeds?(%{seeds: [_ | _] = seeds}),
     do: Enum.all?(seeds, &(&1.own != [] and &1.own == &1.addresses))

@@ -1,8 +1,8 @@
 defmodule NativeGossip.Topology.Connections do
   @moduledoc false
-  # Tells the core what becomes of connections: the outcome of each attempt, and each one that
-  # begins or ends without us. This struct is part of the strategy's state. The strategy traps
-  # exits, and passes unknown messages to `handle/2`.
+  # Keeps the Rust core informed about connections. It reports the outcome of each attempt to
+  # connect, and each connection that begins or ends without such an attempt. This struct is part
+  # of the strategy's state. The strategy traps exits, and passes unknown messages to `handle/2`.
 
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Connector, Entry}
@@ -29,8 +29,9 @@ defmodule NativeGossip.Topology.Connections do
         }
 
   @doc """
-  How often the core announces connected peers again. Never with libcluster's defaults: Erlang
-  reports every change.
+  How often the core asks the strategy to check a peer that is already connected, in ms. Returns
+  nil (never) with libcluster's default `connect` and `list_nodes`, because Erlang then reports
+  every change with a :nodeup or :nodedown.
   """
   @spec refresh_interval(Cluster.Strategy.State.t()) :: 5_000 | nil
   def refresh_interval(%{connect: @connect, list_nodes: @list_nodes}), do: nil

@@ -7,8 +7,8 @@ defmodule NativeGossip.Topology.Connector do
   alias Cluster.Strategy.State
   alias NativeGossip.Topology.{Distribution, LogFilter}
 
-  # The steps to which Erlang gives `net_setuptime` each (7 s by default): finding the port,
-  # connecting, and two rounds of the handshake.
+  # Erlang sets up a connection in four steps, and allows `net_setuptime` (7 s by default) for
+  # each: finding the port, connecting, and two rounds of the handshake.
   @steps 4
 
   @enforce_keys [:cluster, :deadline]
@@ -78,8 +78,8 @@ defmodule NativeGossip.Topology.Connector do
   end
 
   @doc """
-  Loads the modules of callbacks. libcluster takes a function for undefined if its module isn't
-  loaded yet.
+  Loads the modules of these callbacks. libcluster treats a callback as undefined if its module
+  isn't loaded yet.
   """
   @spec load([{module, atom, list}]) :: :ok
   def load(callbacks), do: Enum.each(callbacks, &Code.ensure_loaded(elem(&1, 0)))

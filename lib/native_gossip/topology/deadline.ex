@@ -1,11 +1,12 @@
 defmodule NativeGossip.Topology.Deadline do
   @moduledoc false
-  # For calls without a timeout of their own. `:inet.getaddr/3` is one: the native resolver
-  # ignores its timeout.
+  # Adds a timeout to calls that have none. `:inet.getaddr/3` is such a call, because the native
+  # resolver ignores its timeout argument.
   #
-  # Each call runs in a process that ends when its result is no longer wanted, and takes its
-  # sockets with it. That process has the caller's priority. Erlang dials at the highest one, and
-  # on an overloaded node, each step at a lower one would wait for a whole round of the scheduler.
+  # Each call runs in a separate process, which ends when its result is no longer wanted. That
+  # also closes any sockets that the call has opened. The process gets the caller's priority,
+  # because Erlang dials at the highest priority: on an overloaded node, each step of a dial at a
+  # lower one would wait for a whole round of the scheduler.
 
   alias NativeGossip.Output.Crash
 
@@ -22,8 +23,8 @@ defmodule NativeGossip.Topology.Deadline do
   end
 
   @doc """
-  Returns the first success among calls that start in turn. The next one starts when the last has
-  failed, or has run for `head_start` ms. Earlier ones keep running.
+  Starts the calls one after another, and returns the first success. The next call starts when the
+  previous one has failed, or has run for `head_start` ms. Earlier calls keep running.
 
       iex> slow = fn -> Process.sleep(:infinity) end
       iex> NativeGossip.Topology.Deadline.first([slow, fn -> :error end, fn -> {:ok, 3} end], 10, 60_000)

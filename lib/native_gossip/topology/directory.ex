@@ -2,9 +2,10 @@ defmodule NativeGossip.Topology.Directory do
   @moduledoc false
   # Finds the topologies that run on this node.
   #
-  # An entry lasts exactly as long as its strategy, whatever happens to the application, and two
-  # supervisors may use the same topology name. So there is no registry process. A persistent term
-  # lists the entries' tables, and those that have ended are skipped.
+  # There is no registry process, for two reasons. A topology's `Entry` must last exactly as long
+  # as its strategy, even if our application stops or restarts, and two supervisors may use the
+  # same topology name. Instead, each strategy keeps its entry in its own ETS table, and a
+  # persistent term lists those tables. Readers skip the tables of strategies that have stopped.
 
   alias Cluster.Strategy.State
   alias NativeGossip.{Native, Options}
@@ -12,7 +13,10 @@ defmodule NativeGossip.Topology.Directory do
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Entry, Event}
 
-  @doc "Registers the calling strategy. Its topology is found as soon as it has a loop."
+  @doc """
+  Registers the calling strategy. The other functions only find its topology once its `Loop`
+  process has started.
+  """
   @spec register(State.t(), Native.t(), Options.t(), [Event.t()]) :: Entry.t()
   def register(cluster, native, options, warnings) do
     entry = Entry.new(cluster, native, options, warnings)
@@ -20,8 +24,8 @@ defmodule NativeGossip.Topology.Directory do
     entry
   end
 
-  # Strategies that start at once may overwrite each other's list. The last one to write then sees
-  # what it has missed.
+  # Strategies that start at the same time may overwrite each other's list. So each one checks for
+  # tables that it has missed after it has written the list, and writes again if there are any.
   defp publish(tables) do
     :persistent_term.put(__MODULE__, tables)
 
@@ -32,8 +36,9 @@ defmodule NativeGossip.Topology.Directory do
   end
 
   @doc """
-  The warnings about other topologies that clash with this one. An umbrella may start the very
-  same one twice.
+  Returns warnings about other topologies that clash with this one: those with the same name but
+  other options, and those with another name that find the same nodes. An exact duplicate causes
+  no warning, because an umbrella may start the same topology twice.
   """
   @spec clashes(Entry.t()) :: [Event.t()]
   def clashes(entry) do

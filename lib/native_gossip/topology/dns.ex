@@ -1,23 +1,26 @@
 defmodule NativeGossip.Topology.Dns do
   @moduledoc false
-  # What the name of a seed stands for: its addresses, or if it has none, those of its SRV
-  # records' targets.
+  # Resolves the host name of a seed. If the name has no address of its own, this looks up its SRV
+  # records, and returns the addresses of their targets.
 
   alias NativeGossip.{Options, Otp}
   alias NativeGossip.Topology.Deadline
   alias NativeGossip.Util.Address
 
-  # In ms, for the SRV records and for each target. That is well below the timeout of a name, so a
-  # target that gets no answer doesn't cost the others.
+  # In ms. The timeout for the SRV query, and for the lookup of each target. It is well below the
+  # time that `Seeds` allows for a whole name, so if one target gets no answer, the addresses of
+  # the others are still returned.
   @query_ms 2_000
 
-  # In ms. A name server that works has answered by then.
+  # In ms. How long an SRV query runs before the next method of asking starts too (see
+  # `srv_records/1`). A working name server answers within this time.
   @head_start 400
 
   @type answer :: {:ok, [:inet.ip_address(), ...]} | {:error, term}
 
   @doc """
-  The addresses of a host in this family. The error is `:other_family` if it only has others.
+  Returns the addresses of a host in this IP family. The error is `:other_family` if the host only
+  has addresses of the other family.
   """
   @spec host(String.t(), Address.family()) :: answer
   def host(name, family) do
@@ -52,17 +55,22 @@ defmodule NativeGossip.Topology.Dns do
   end
 
   defp targets(name) do
-    # A record's port belongs to another service, and the target "." says that there is none.
+    # The port in an SRV record belongs to another service, so it is ignored. The target "." means
+    # that the record has no target.
     targets = for {_priority, _weight, _port, target} <- search_srv(name), do: "#{target}"
 
-    # One target more than the limit is enough to report that it was reached.
+    # Keeps one target more than the limit of seeds, so that `SeedList` can still warn that the
+    # limit was exceeded.
     (:lists.usort(targets) -- ["", "."]) |> Enum.take(Options.max_seeds() + 1)
   end
 
-  # All candidates are asked for at once, so that those without an answer only take their time
-  # once. A search domain that doesn't answer ends the search, as it does for the system: a later
-  # one may have another cluster of that name. The name as given doesn't end it, since a short one
-  # goes to the upstream server, which may take seconds to fail.
+  # Queries the name in all search domains concurrently, so that their timeouts don't add up. The
+  # first candidate in the search order that has records wins.
+  #
+  # If a search domain times out, the search ends without a result, as it does in the system's
+  # resolver: a later domain may have a different cluster under the same name. A timeout of the
+  # name as it was given doesn't end the search, because a short name is forwarded to the upstream
+  # server, which may take seconds to fail.
   defp search_srv(name) do
     as_given = ~c"#{name}."
 
@@ -76,8 +84,9 @@ defmodule NativeGossip.Topology.Dns do
     end)
   end
 
-  # This is the order of `:inet_res`. Its own search reads a cache, which may only have a part of
-  # a name's records.
+  # The full names to query, in the order in which `:inet_res` would search them. We don't use the
+  # search of `:inet_res` itself, because it reads a cache that may only have some of a name's
+  # records.
   defp candidates(name) do
     domains = Enum.map(Otp.search_domains(), &String.trim("#{&1}", "."))
     searched = for domain <- domains, domain != "", do: ~c"#{name}.#{domain}."
@@ -89,10 +98,14 @@ defmodule NativeGossip.Topology.Dns do
     end
   end
 
-  # OTP 28.4.2 began to take a truncated answer for an error, and seven long names are enough for
-  # one. Later patches fix that (erlang/otp#11247), but those in between never ask again over TCP.
-  # They ask the next server, which may not know the zone, so TCP comes before that. A query over
-  # TCP waits five times its `timeout`.
+  # Asks in up to three ways, one after another: the first name server over UDP, then over TCP,
+  # and then all name servers as usual.
+  #
+  # The reason is that OTP 28.4.2 treats a truncated answer as an error, and seven long names are
+  # enough to truncate one. Later patches fix that (erlang/otp#11247), but the affected releases
+  # never retry over TCP. They ask the next server instead, which may not know the zone. So we try
+  # TCP ourselves before the other servers. `:inet_res` lets a TCP query wait for five times its
+  # `timeout`.
   defp srv_records(name) do
     ways = [Otp.first_name_server(), [usevc: true, timeout: 100], []]
     queries = for options <- Enum.uniq(ways), do: fn -> ask(name, :srv, options) end
@@ -105,8 +118,9 @@ defmodule NativeGossip.Topology.Dns do
     targets |> concurrently(in_time) |> Enum.concat() |> usable(family)
   end
 
-  # The system's resolver has four workers, which other seeds and Erlang's dials need too. So this
-  # takes its steps instead.
+  # The system's resolver only has four workers, which the other seeds and Erlang's dials need
+  # too. So this function avoids it, and takes the same steps itself: first the hosts file, then
+  # the DNS.
   defp of_target(target, family) do
     type = if family == :inet, do: :a, else: :aaaa
 
@@ -118,9 +132,9 @@ defmodule NativeGossip.Topology.Dns do
     end
   end
 
-  # This has no cache. After a SERVFAIL, it moves on without a pause, as the system's resolver
-  # does. `:inet_res` takes that setting for a single query too, although its type doesn't list
-  # it.
+  # Sends one query, without using a cache. After a SERVFAIL, the query moves on without a pause,
+  # as the system's resolver does. `:inet_res.resolve/4` accepts `:servfail_retry_timeout` for
+  # that, although its typespec doesn't list the option.
   defp ask(name, type, options) do
     case :inet_res.resolve(name, :in, type, Keyword.put(options, :servfail_retry_timeout, 0)) do
       {:ok, message} ->

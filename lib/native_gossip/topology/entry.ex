@@ -76,8 +76,8 @@ defmodule NativeGossip.Topology.Entry do
   end
 
   @doc """
-  Whether `connect` or `list_nodes` is Erlang's own, so that the topology is about Erlang's
-  connections.
+  Whether the topology manages ordinary Erlang connections. This is assumed if its `connect` or
+  its `list_nodes` is a function of `:net_kernel`, `:erlang` or `Node`.
   """
   @spec uses_erlang?(t) :: boolean
   def uses_erlang?(%__MODULE__{cluster: cluster}) do

@@ -38,7 +38,10 @@ defmodule NativeGossip.Topology.Event do
 
   def fault(fields, _seeds_suffice?), do: {:fault_raised, fields}
 
-  @doc "The event of refused packets, with the option that has refused them."
+  @doc """
+  Builds the event for refused packets. If the option `cluster` or `allow` caused the refusal, the
+  event includes the value of that option.
+  """
   @spec refusal(fields :: map, options :: map) :: {:packets_refused, map}
   def refusal(%{cause: :cluster} = fields, %{cluster: label}) do
     {:packets_refused, Map.put(fields, :cluster, label)}
@@ -52,8 +55,8 @@ defmodule NativeGossip.Topology.Event do
   def refusal(fields, _options), do: {:packets_refused, fields}
 
   @doc """
-  How the packets of a cluster with another secret or strategy are refused. They only matter to a
-  node that has no peers.
+  The causes for which packets are refused if they come from a cluster with another secret or
+  another strategy. Such refusals only matter to a node that has no peers.
   """
   @spec foreign_causes() :: [
           :undecryptable | :unsealed | :signature | :malformed | :authenticated_gossip,

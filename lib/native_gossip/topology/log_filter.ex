@@ -1,7 +1,7 @@
 defmodule NativeGossip.Topology.LogFilter do
   @moduledoc false
-  # Drops the line that libcluster logs for each of our attempts, because the core reports changes
-  # instead.
+  # A Logger filter that drops the line which libcluster logs for each of our attempts to connect
+  # or disconnect. The Rust core reports when a peer's state changes, and that is logged instead.
 
   @lines ["] connected to ", "] unable to connect to ", "] disconnected from "]
 

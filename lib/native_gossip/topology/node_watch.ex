@@ -5,7 +5,8 @@ defmodule NativeGossip.Topology.NodeWatch do
   alias NativeGossip.Options.{Checks, Release}
   alias NativeGossip.Topology.{Entry, Event}
 
-  # Long enough for an application that calls Node.start/2 while it starts.
+  # How long a node may stay without a name before the warning. This is long enough for an
+  # application that calls `Node.start/2` during its own start.
   @grace_ms 5_000
 
   @typedoc """
@@ -55,8 +56,9 @@ defmodule NativeGossip.Topology.NodeWatch do
     entry.options.authentication != :required and not local_only?
   end
 
-  # A cookie that Erlang generates has twenty letters, which all follow from a 36-bit number
-  # (auth.erl). A node that connects sends a digest of its cookie, so anyone who can forge a
-  # heartbeat can search for it offline.
+  # A cookie that Erlang generates has twenty letters, but they are all derived from one 36-bit
+  # number (auth.erl). A node that connects sends a digest of its cookie. So anyone who can forge
+  # a heartbeat can make this node send them that digest, and then find the cookie by brute force
+  # offline.
   defp generated?(cookie), do: Atom.to_string(cookie) =~ ~r/\A[A-Z]{20}\z/
 end

@@ -16,8 +16,9 @@ defmodule NativeGossip.Topology.Reporter do
   # In ms. A peer's heartbeats still count as arriving if the next one is at most this late.
   @heartbeat_delay 500
 
-  # Another cluster's packets are a warning on a node without peers. But one that starts may hear
-  # them before its first peer, so it holds them back for this many ms.
+  # Packets from another cluster only cause a warning if this node has no peers. A node that has
+  # just started may receive them before it hears its first peer. So these events are held back
+  # for this many ms after the start, and only then is it decided whether the node is alone.
   @start_ms 3_000
   @held_causes [:cluster, :filtered | Event.foreign_causes()]
 
@@ -52,7 +53,8 @@ defmodule NativeGossip.Topology.Reporter do
   end
 
   @doc """
-  Queues an event of the repair `:global`. It is about the whole VM, so one topology emits it.
+  Queues an event of the `:global` repair. That repair serves the whole VM, so only the first
+  topology that enables it emits the event.
   """
   @spec report_global(Event.t()) :: :ok
   def report_global(event) do
@@ -81,7 +83,8 @@ defmodule NativeGossip.Topology.Reporter do
   @impl true
   def handle_call(:emitted?, _from, state), do: {:reply, true, state}
 
-  # `held` is nil once the start is over. The core's backoff limits how many there are.
+  # Holds a refusal back during the first `@start_ms`, after which `held` is nil. The core's
+  # backoff limits how many of these events arrive, so the list stays short.
   @impl true
   def handle_cast(
         {:packets_refused, %{alone: true, cause: cause} = fields},
@@ -124,7 +127,8 @@ defmodule NativeGossip.Topology.Reporter do
 
   defp expand(:check_name, entry), do: NodeWatch.warnings(entry)
 
-  # `NodeWatch` returns this event with the field `expected`, unless the node has a name by now.
+  # `NodeWatch` builds this event again, and adds the field `expected`. If the node has got a name
+  # since the event was queued, the warning is left out.
   defp expand({:node_unnamed, _fields}, entry), do: NodeWatch.warnings(entry)
 
   defp expand({:group_joined, fields}, entry) do
@@ -160,7 +164,9 @@ defmodule NativeGossip.Topology.Reporter do
 
   defp expand(event, _entry), do: [event]
 
-  # Nil if the interfaces don't list it, as in a sandbox. Its loss couldn't be noticed then.
+  # The local address of the connection to a peer. When the connection ends, we check whether the
+  # host has lost that address. Returns nil if no interface lists the address, as in a sandbox,
+  # because the check would be meaningless then.
   defp own_address(name) do
     address = Distribution.local_address(String.to_existing_atom(name))
     if address != nil and Address.usable?(address), do: address

@@ -1,12 +1,14 @@
 defmodule NativeGossip.Topology.SchedulerSharing do
   @moduledoc false
-  # Shares the dirty IO schedulers among the loops of a VM. Files and code loading need them too,
-  # so loops use at most half. If there are more loops than that, they serve in groups that take
-  # turns. The clock says whose turn it is, so the loops needn't talk to each other.
+  # Shares the dirty IO schedulers among the Rust loops of a VM. A loop occupies one of them while
+  # it waits for packets. File operations and code loading need these schedulers too, so loops use
+  # at most half of them. If there are more loops than that, they are split into groups, and each
+  # group serves for a *shift* of 50 ms. The clock determines whose shift it is, so the loops
+  # needn't talk to each other.
   #
-  # No loop waits for packets on the last scheduler that is free. It polls instead, and waits
-  # outside the NIF. A loop notices that the application has taken all others when its slice ends,
-  # so within two seconds.
+  # A loop never waits for packets on the last free scheduler. It polls instead, and pauses
+  # outside the NIF. If the application takes all other schedulers while a loop is inside the NIF,
+  # the loop notices when that call returns, which is within two seconds.
 
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Directory, Entry, Event}
@@ -27,7 +29,8 @@ defmodule NativeGossip.Topology.SchedulerSharing do
         {:poll, @poll_ms}
 
       loops > at_once() ->
-        # A topology isn't listed for a moment while it starts or stops. Any turn will do then.
+        # A topology isn't listed for a moment while it starts or stops. It can use any shift
+        # then.
         position = Enum.find_index(Directory.all(), &(&1.table == entry.table)) || 0
         shift(position, loops, at_once(), Clock.now())
 
@@ -36,11 +39,13 @@ defmodule NativeGossip.Topology.SchedulerSharing do
     end
   end
 
-  # The last count is that of the processes which run on a dirty IO scheduler or wait for one.
+  # The last element of `:active_tasks_all` counts the processes that run on a dirty IO scheduler
+  # or wait for one.
   defp last_scheduler?, do: List.last(:erlang.statistics(:active_tasks_all)) + 1 >= schedulers()
 
   @doc """
-  The turn of the loop at this position among all `loops`, at a time in ms.
+  Says what the loop at `position` does at the time `now`: serve for the rest of its shift, or
+  wait for its next one. Of all `loops`, only `at_once` may serve together. Times are in ms.
 
       iex> for position <- [0, 1, 4], do: NativeGossip.Topology.SchedulerSharing.shift(position, 5, 2, 110)
       [wait: 40, wait: 40, serve: 40]

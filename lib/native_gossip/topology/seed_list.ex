@@ -1,8 +1,8 @@
 defmodule NativeGossip.Topology.SeedList do
   @moduledoc false
-  # The option `seeds`, and what its host names stand for. A name that stops resolving keeps its
-  # addresses. It also keeps those of connected peers, because some name servers only give a few
-  # records at a time.
+  # The `seeds` option, together with the addresses that its host names resolve to. A name that
+  # stops resolving keeps its last addresses. A name also keeps the address of a connected peer if
+  # a new answer lacks it, because some name servers only return a few records at a time.
 
   alias NativeGossip.Options
   alias NativeGossip.Topology.{Dns, Event}
@@ -50,8 +50,8 @@ defmodule NativeGossip.Topology.SeedList do
   end
 
   @doc """
-  Records the answer for a name, and returns the event that describes it. `peers` are the
-  connected ones.
+  Records the DNS answer for a name, and returns the event that describes it. `peers` are the
+  addresses of the connected peers.
   """
   @spec learn(
           t,
@@ -75,8 +75,8 @@ defmodule NativeGossip.Topology.SeedList do
   end
 
   @doc """
-  Where to send heartbeats, with one list for each seed. If there are too many, the names lose
-  addresses first.
+  Where to send heartbeats, with one list for each seed. If there are more targets than
+  `Options.max_seeds/0`, addresses that come from host names are dropped before literal ones.
   """
   @spec targets(t) :: [[target, ...]]
   def targets(list) do
@@ -124,8 +124,9 @@ defmodule NativeGossip.Topology.SeedList do
   defp distinct(entries), do: entries |> Enum.concat() |> Enum.uniq()
 
   @doc """
-  The ms until the next lookup. Replicas that start together may each find only themselves at
-  first, so the pause is only long once each name has the address of a connected peer.
+  The time until the next lookup, in ms. Replicas that start together may each find only their own
+  address at first. So the long pause only applies once every name resolves to the address of a
+  connected peer.
   """
   @spec pause(t, peers :: [:inet.ip_address()]) :: 1_000 | 5_000 | 30_000
   def pause(list, peers) do

@@ -13,8 +13,8 @@ defmodule NativeGossip.Topology.Seeds do
   # answer.
   @timeout_ms 10_000
 
-  # `reported` has the state of `Throttle` for each host name, and under `:too_many_addresses` for
-  # the event `:seeds_cut`.
+  # `reported` maps each host name to its `Throttle` history, which limits the events about that
+  # name. The history of the `:seeds_cut` event is under the key `:too_many_addresses`.
   @enforce_keys [:entry, :list]
   defstruct @enforce_keys ++ [reported: %{}]
 

@@ -1,7 +1,8 @@
 defmodule NativeGossip.Topology.Setup do
   @moduledoc false
-  # How a node is set up: all that advice depends on besides the facts of its finding. The
-  # defaults describe a node that nothing is known about.
+  # The configuration and the environment of a node. The advice for a finding depends on two
+  # things: the facts of that finding, and this struct. The defaults describe a node about which
+  # nothing is known.
 
   alias NativeGossip.Options
   alias NativeGossip.Options.{Checks, Release}
@@ -30,8 +31,8 @@ defmodule NativeGossip.Topology.Setup do
   @typedoc """
     * `group_family`, `dist_family`: the IP family of heartbeats, and that of the distribution
     * `required?`: whether `authentication` is `:required`
-    * `loopback_name?`: whether the node's name leads to the host on which it is dialled, as
-      `a@localhost` does
+    * `loopback_name?`: whether the host in the node's name is `localhost` or a loopback address,
+      so that other hosts can't dial the node by its name
     * `ports_pinned?`: whether the distribution's TCP port stays within a range
   """
   @type t :: %__MODULE__{
@@ -56,8 +57,8 @@ defmodule NativeGossip.Topology.Setup do
         }
 
   @doc """
-  The setup of this VM with these options. They needn't include the secret, which the form of
-  heartbeats shows.
+  The setup of this VM with these options. The options needn't include the secret, because
+  `heartbeat_form` shows whether there is one.
   """
   @spec new(options :: map, Options.heartbeat_form()) :: t
   def new(options, heartbeat_form) do
@@ -80,7 +81,10 @@ defmodule NativeGossip.Topology.Setup do
   @spec of_topology(term) :: t
   def of_topology(name), do: of_entry(Directory.find(name))
 
-  @doc "For what belongs to no topology, such as a probe. The first one that runs stands for all."
+  @doc """
+  The setup for findings that belong to no topology, such as the result of a probe. It uses the
+  options of the first running topology, if there is one.
+  """
   @spec of_node() :: t
   def of_node, do: of_entry(List.first(Directory.all()))
 
@@ -103,8 +107,8 @@ defmodule NativeGossip.Topology.Setup do
     }
   end
 
-  # net_kernel knows for sure, but may be busy. A long name can lack a dot, as in
-  # `--name a@localhost`.
+  # Infers the kind of name instead of asking net_kernel, which may be busy. The `-name` flag is
+  # checked too, because a long name can lack a dot, as in `--name a@localhost`.
   defp name_kind(name) do
     flag? = match?({:ok, _name}, Distribution.flags()[:name])
     if flag? or String.contains?("#{name}", [".", ":"]), do: :long, else: :short

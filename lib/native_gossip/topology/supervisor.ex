@@ -1,8 +1,8 @@
 defmodule NativeGossip.Topology.Supervisor do
   @moduledoc false
-  # The processes that work for one strategy. Helpers restart without a break in the heartbeats.
-  # The loop doesn't: after a panic its Rust state can't be trusted, so its end stops this
-  # supervisor, and the strategy with it.
+  # Supervises the processes of one strategy. A helper that crashes is restarted, and the
+  # heartbeats continue meanwhile. The `Loop` is never restarted, because its Rust state can't be
+  # trusted after a panic. If it ends, this supervisor stops, and so does the strategy.
 
   # Erlang's behaviour, because Elixir's `Supervisor` only has `auto_shutdown` since 1.15.
   @behaviour :supervisor
@@ -10,8 +10,8 @@ defmodule NativeGossip.Topology.Supervisor do
   alias NativeGossip.Topology.{Entry, Loop, Reporter, Seeds}
 
   @doc """
-  `more` lists helpers from higher layers, which this one can't name. Each child gets the entry as
-  its argument.
+  `more` lists further helpers to start. The caller passes them in because they belong to higher
+  layers, which `topology/` must not depend on. Each child gets the entry as its argument.
   """
   @spec start_link(Entry.t(), more :: [module]) :: Supervisor.on_start()
   def start_link(entry, more), do: Supervisor.start_link(__MODULE__, {entry, more})

@@ -6,7 +6,8 @@ defmodule NativeGossip.Topology.Throttle do
   alias NativeGossip.Native
   alias NativeGossip.Util.Clock
 
-  # After this long without a report, the pauses start over.
+  # The minimum pause between two reports grows with each report. After this long without one, it
+  # is reset.
   @day_ms 86_400_000
 
   @typedoc """
@@ -27,7 +28,10 @@ defmodule NativeGossip.Topology.Throttle do
     end
   end
 
-  @doc "Makes any next state count as a change. The pauses stay."
+  @doc """
+  Forgets the last reported state, so that the next state counts as a change even if it is the
+  same. The minimum pause until the next report still applies.
+  """
   @spec forget_state(t) :: t
   def forget_state(nil), do: nil
   def forget_state(history), do: %{history | state: nil}
