@@ -42,9 +42,10 @@ defmodule NativeGossip.Repair.Cut do
     Process.send_after(entry.strategy, {:cut_expired, node}, @reason_ms)
   end
 
-  # Nothing must wait for the socket of a connection that was cut. With TLS, net_kernel blocks
-  # until the sender exits, and the VM can't stop while a socket still has data. If `disconnect`
-  # refuses, this changes nothing.
+  # Cleans up after a cut, so that nothing has to wait for the dead socket. It kills a TLS sender
+  # that is stuck, because net_kernel blocks until that process exits. Once the connection has
+  # ended, it drops the socket's unsent data, which would keep the VM from stopping. If
+  # `disconnect` refuses to end the connection, this does neither.
   defp clear_away(node, sender, socket, ms_left) do
     cond do
       Distribution.senders()[node] != sender ->

@@ -1,20 +1,24 @@
 defmodule NativeGossip.Repair.ExchangeWatcher do
   @moduledoc false
-  # A process that watches the exchange of names with one peer, repairs it if it stalls, and ends
-  # when it is done.
+  # A process that watches the exchange of `global` names with one peer, restarts the exchange if
+  # it stalls, and exits when the exchange is done. `GlobalGuard` starts one for each connection,
+  # and regularly sends it a *look*: this node's current side of the exchange. In the code, `pair`
+  # is the state or the pid of a watcher.
   #
-  # A packet makes a closed socket drop its last messages. So a healthy peer is asked once at
-  # most, and the next question always waits for the last answer.
+  # Questions to the peer can do harm. If the peer has just closed its socket, any packet that
+  # arrives there makes the socket drop the messages that it hasn't sent yet. So a healthy peer is
+  # asked at most once, and a new question is only sent after the previous one was answered.
 
   alias NativeGossip.Otp.Global
   alias NativeGossip.Repair.NameExchange
   alias NativeGossip.Topology.Reporter
 
-  # While this end is working, the exchange may only be slow. So the peer is only asked at every
-  # fifth look.
+  # While this node's `global` is still working on the exchange, that may just be slow. So the
+  # peer is then only asked at every fifth look.
   @slow_looks 5
 
-  # Each repair drops the pair's locks and is logged. If this many don't help, more won't.
+  # The most repairs for one connection. Each repair is logged, and makes the two nodes lose the
+  # locks that they hold on each other. If this many don't help, more won't either.
   @max_repairs 3
 
   # `same` counts the looks in a row that saw the `stall`.
@@ -31,11 +35,14 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
     spawn_link(fn -> run(pair) end)
   end
 
-  @doc "Says that the peer has a guard too, which watches its own end."
+  @doc """
+  Tells the watcher that the peer runs a `GlobalGuard` too, which watches the peer's side of the
+  exchange.
+  """
   @spec guarded(pid) :: :guarded
   def guarded(pair), do: send(pair, :guarded)
 
-  @doc "Gives the pair this node's side of the exchange, as the guard has just read it."
+  @doc "Sends the watcher this node's side of the exchange, which the guard has just read."
   @spec look(pid, NameExchange.side()) :: :ok
   def look(pair, side) do
     send(pair, {:look, side})
@@ -56,7 +63,8 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   end
 
   defp examine(pair, side) do
-    # An answer may never come, so the guard has to know first.
+    # `progress/2` may wait forever for a peer that doesn't answer. So tell the guard beforehand
+    # that the exchange is unfinished.
     _ = if side.state != :done, do: report(pair, :unfinished)
 
     case progress(pair, side) do
@@ -79,8 +87,9 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
        when rem(looks, @slow_looks) != 0,
        do: :working
 
-  # A guarded peer reads its own state. That leaves whether it exchanges names at all, and whether
-  # it has this node's.
+  # A peer with its own guard checks the state of its `global` itself. So only two questions
+  # remain for this node: whether the peer exchanges names at all, and whether it has received
+  # this node's names.
   defp progress(%{guarded?: true, stall: nil} = pair, %{state: :working}) do
     if Global.takes_part?(pair.peer), do: :working, else: :done
   end
@@ -113,8 +122,9 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
     end
   end
 
-  # Both ends may notice a stall, and older versions take no lock to repair it. So the one with
-  # the greater name waits longer.
+  # Both nodes may notice the same stall, and older versions of this library repair it without
+  # taking a lock. To keep the two from repairing at once, the node with the greater name waits
+  # for more looks.
   defp due?(pair) do
     pair.repairs < @max_repairs and pair.same >= if(node() < pair.peer, do: 2, else: 4)
   end

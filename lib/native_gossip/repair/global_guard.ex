@@ -1,15 +1,18 @@
 defmodule NativeGossip.Repair.GlobalGuard do
   @moduledoc false
-  # `global` can lose track of a connected node, if one of its own dials fails just as the other
-  # node's succeeds, or if a third node introduces the two just after they lost each other.
-  # Nothing in Erlang retries, so one lacks the other's names for good. This process gives each
-  # new connection an `ExchangeWatcher` that repairs that, and warns about those that stay
-  # unfinished. It also looks for a `LeakedLock`. There is one guard in each VM, and it only acts
-  # while a topology wants the repair `:global`.
+  # `global` can lose track of a connected node. That happens if one of its own dials fails just
+  # as the other node's dial succeeds, or if a third node introduces the two just after they lost
+  # their connection. Erlang never retries, so one node permanently lacks the other's names.
   #
-  # A *look* reads `global`'s state once for all pairs. If an exchange has advanced since the last
-  # look, `global` is at work, however slowly. Questions would only slow it further, so the pairs
-  # and the stuck checks wait until it stands still.
+  # This process, the *guard*, starts an `ExchangeWatcher` for each new connection, which repairs
+  # that. The code calls such a watcher a *pair*. If an exchange of names stays unfinished, the
+  # guard runs *stuck checks* to find the node that holds it up, and warns about that node. It
+  # also looks for a `LeakedLock`. There is one guard in each VM, and it only acts while at least
+  # one topology enables the repair `:global`.
+  #
+  # In each *look*, the guard reads `global`'s state once for all watchers. If any exchange has
+  # advanced since the last look, `global` is still working, however slowly. Questions would only
+  # slow it down further, so the watchers and the stuck checks pause until no exchange advances.
 
   use GenServer
 
@@ -17,24 +20,30 @@ defmodule NativeGossip.Repair.GlobalGuard do
   alias NativeGossip.Topology.{Deadline, Directory, Event, Reporter}
   alias NativeGossip.Util.Clock
 
-  # Nodes of all versions send to this name.
+  # Guards on other nodes send to this name, whatever their version, so it must not change.
   @name NativeGossip.Topology.GlobalGuard
 
-  # After any connection has begun or ended, `global` may forget another node. So the guard stays
-  # *alert* for this many looks. Afterwards, it only looks for as long as it has pairs.
+  # Whenever a connection begins or ends, `global` may forget a different node too. So the guard
+  # then stays *alert* for this many looks. After those, it only keeps looking while a watcher is
+  # running.
   @looks 15
   @look_ms 2_000
   @answer_ms 1_000
 
-  # Once a pair is overdue, stuck checks look for the node that it waits for. Two in a row must
-  # agree, which takes 20 s.
+  # An exchange is overdue once it has been unfinished for `@overdue_ms`. Stuck checks then search
+  # for the node that it waits for. Two checks in a row must find the same node, so a warning
+  # takes about 20 s.
   @overdue_ms 12_000
   @stuck_check_ms 6_000
 
-  # A connected node is in `pairs` while it is watched, and then in `done`. `unfinished` has the
-  # time at which its `ExchangeWatcher` first said so. `suspected` has the warnings that the last
-  # stuck check suggested, and is nil if none is scheduled. `seen` is the result of the last look,
-  # and `still?` says whether no exchange had advanced. `holds` is for `LeakedLock`.
+  # * `pairs`: the `ExchangeWatcher` of each peer that is being watched.
+  # * `done`: the connected peers whose watcher has finished.
+  # * `unfinished`: when each peer's watcher first reported that the exchange is unfinished.
+  # * `suspected`: the warnings that the last stuck check found, which the next one has to
+  #   confirm. It is nil if no stuck check is scheduled.
+  # * `seen`: this node's side of each exchange at the last look.
+  # * `still?`: whether the last look found that no exchange had advanced.
+  # * `holds`: the state of `LeakedLock`.
   defstruct looks_left: 0,
             look_scheduled?: false,
             seen: %{},
@@ -95,7 +104,8 @@ defmodule NativeGossip.Repair.GlobalGuard do
     {:noreply, if(alert?(state) or state.pairs != %{}, do: schedule_look(state), else: state)}
   end
 
-  # A pair of an earlier connection may have reported just before it was dropped.
+  # Ignores a report from the watcher of an earlier connection, which may have sent it just before
+  # it was killed.
   def handle_info({ExchangeWatcher, pair, peer, news}, state) do
     {:noreply, if(state.pairs[peer] == pair, do: note(state, peer, news), else: state)}
   end
@@ -136,8 +146,9 @@ defmodule NativeGossip.Repair.GlobalGuard do
     end
   end
 
-  # Only connections that both looks have seen count. Nodes may come and go all day, which is no
-  # progress for the others.
+  # Checks whether any exchange has advanced since the last look. Only connections that existed at
+  # both looks count. Otherwise, nodes that keep joining and leaving would look like progress, and
+  # the other exchanges would never be examined.
   defp compare(%{seen: earlier} = state, sides) do
     lasting = Map.filter(sides, fn {peer, side} -> same_connection?(earlier[peer], side) end)
 
@@ -151,8 +162,9 @@ defmodule NativeGossip.Repair.GlobalGuard do
   defp same_connection?(earlier, side), do: earlier != nil and earlier.id == side.id
 
   defp look_closer(state, sides) do
-    # A peer that exchanges no names stays forgotten, so only an alert guard gives it another
-    # pair.
+    # A peer that `global` has forgotten gets a new watcher, but only while the guard is alert. A
+    # peer that doesn't exchange names at all always looks forgotten, and would otherwise get new
+    # watchers forever.
     state = if alert?(state), do: watch_forgotten(state, sides), else: state
     for {peer, side} <- sides, pair = state.pairs[peer], do: ExchangeWatcher.look(pair, side)
     %{state | holds: LeakedLock.look(state.holds)}
@@ -210,7 +222,8 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   defp suspects([]), do: []
 
-  # One silent node holds up all exchanges, so the pairs aren't to blame then.
+  # A single node that doesn't answer holds up all exchanges. If there is such a node, the warning
+  # names it instead of the overdue peers.
   defp suspects([peer | _] = overdue) do
     case NameExchange.silent(peer) do
       [] -> Enum.map(overdue, &stuck(&1, false))

@@ -1,17 +1,21 @@
 defmodule NativeGossip.Repair.LeakedLock do
   @moduledoc false
-  # Each node's `global` has a *locker*, which takes a lock on all nodes for an exchange of names,
-  # and releases it on those that it knows by then. If it has lost a node in between and that one
-  # is back, the lock stays there. No node can then register a name or join.
+  # Releases a lock that `global` has left behind on this node.
   #
-  # A locker only needs the lock during an exchange. So if it is idle and still has one here, that
-  # has leaked.
+  # Each node's `global` has a *locker* process. Before two nodes exchange their names, it takes a
+  # lock on all nodes. Afterwards, it releases the lock on the nodes that it knows at that time.
+  # If it lost a node during the exchange, and that node has come back, the lock stays on that
+  # node. From then on, no node can register a name or join the cluster.
+  #
+  # A locker only needs the lock during an exchange. So if a locker is idle and still holds the
+  # lock on this node, that *hold* has leaked.
 
   alias NativeGossip.Otp.Global
   alias NativeGossip.Topology.{Deadline, Reporter}
 
-  # An exchange may only be slow, and all nodes see its lock. So a locker is only asked at every
-  # third look.
+  # `GlobalGuard` calls `look/1` regularly. A hold that lasts may just belong to a slow exchange,
+  # and every node sees it. To limit their questions, each node only asks the locker at every
+  # third look that sees the hold.
   @slow_looks 3
   @answer_ms 1_000
 
@@ -31,7 +35,8 @@ defmodule NativeGossip.Repair.LeakedLock do
     seen
   end
 
-  # The locker may have finished just before it was asked.
+  # Checks again that the hold exists, because the locker may have finished its exchange and
+  # released the lock just before it was asked.
   defp leaked?(hold) do
     Deadline.within(@answer_ms, fn -> Global.idle?(hold.locker) end) == true and
       hold in Global.holds()

@@ -60,7 +60,10 @@ defmodule NativeGossip.Repair.Limits do
     end
   end
 
-  @doc "The line of the status. The status of a newer node may have a limit that this one lacks."
+  @doc """
+  The sentence that describes a limit in the status. There is a fallback for unknown limits,
+  because the status may come from a node with a newer version.
+  """
   @spec sentence(t | atom) :: String.t()
   def sentence(limit), do: Keyword.get(@table, limit, "limited by #{limit}")
 end

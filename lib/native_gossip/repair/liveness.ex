@@ -22,16 +22,18 @@ defmodule NativeGossip.Repair.Liveness do
         }
 
   @doc """
-  For how long there has been no sign of life. `silent_ms` is the result if the later sample shows
-  none.
+  Returns for how many ms the connection has shown no sign of life. `silent_ms` is the silence so
+  far, including the time between the two samples. It is returned unchanged if the later sample
+  shows no sign of life either.
   """
   @spec silence(before :: t | nil, later :: t, silent_ms :: non_neg_integer) :: non_neg_integer
   def silence(before, later, silent_ms) do
     cond do
       before == nil or before.owner != later.owner -> 0
       later.received != before.received -> 0
-      # While data is queued, the OS only takes more if the peer does, so that is a sign of life.
-      # It may be the only one, because the watchdog's question waits behind the queue.
+      # While data is queued, the OS only accepts more if the peer is receiving, so that is a sign
+      # of life. It may be the only one, because the watchdog's request for a sign of life is
+      # stuck behind the queued data.
       before.queued > 0 and later.sent != before.sent -> 0
       later.heard_ms != nil -> min(later.heard_ms, silent_ms)
       true -> silent_ms

@@ -1,8 +1,11 @@
 defmodule NativeGossip.Repair.NameConfirmations do
   @moduledoc false
-  # Asks for `Await` whether the names of a connection are settled, and remembers a yes. All
-  # callers share one question for each peer, and it outlives them, so even checks with a short
-  # timeout get the answer of a slow peer in the end.
+  # `Await` may only pass once this node has the `global` names of each peer, and the peer has
+  # confirmed that their exchange of names is over. The names are then *settled*. This process
+  # asks the peer, and caches the confirmation until the connection ends.
+  #
+  # All callers share one open question for each peer, which keeps running after they have given
+  # up. So even callers with a short timeout eventually get the answer of a slow peer.
 
   use GenServer
 
@@ -10,15 +13,18 @@ defmodule NativeGossip.Repair.NameConfirmations do
   alias NativeGossip.Repair.NameExchange
   alias NativeGossip.Util.Clock
 
-  # In ms. A silent peer may still owe the answer to `global`'s greeting, or may have frozen long
-  # after it. Only the age of the connection tells these apart.
+  # In ms. A connection counts as *old* after `@old_ms`. If the peer of a young connection is
+  # silent, it may not have answered `global`'s first message yet, and this node can still lose
+  # its names. If the peer of an old one is silent, we assume that it froze after the exchange.
+  # Only the age of the connection tells these cases apart.
   @old_ms 5_000
   @ping_ms 100
 
-  # `since` has the time at which a connection began, for as long as its peer may be taken for
-  # frozen. That ends with an answer, or with a question while the connection is young. `waiting`
-  # has the callers of each open question, and `settled` has this node's side at the time of a
-  # yes.
+  # * `since`: when each connection began. `frozen/0` only considers the peers in this map. A peer
+  #   is removed when it answers, or when it is asked while its connection is still young.
+  # * `waiting`: the callers that wait for each open question.
+  # * `settled`: for each peer that has confirmed, this node's side of the exchange at that time.
+  #   The confirmation only counts while that side stays the same.
   defstruct since: %{}, waiting: %{}, settled: %{}
 
   @type sides :: %{node => NameExchange.side()}
@@ -46,8 +52,11 @@ defmodule NativeGossip.Repair.NameConfirmations do
   end
 
   @doc """
-  The old connections whose peers haven't confirmed their names, and don't answer a ping now. Each
-  of those that are pinged is also asked, and its answer ends the pings.
+  Returns the connections whose peers seem to be frozen: the connection is old, the peer hasn't
+  confirmed its names, and it doesn't answer a ping now.
+
+  Each peer that is pinged is also asked to confirm its names. Once it has answered that question,
+  later calls no longer ping it.
   """
   @spec frozen() :: sides
   def frozen do
@@ -99,8 +108,8 @@ defmodule NativeGossip.Repair.NameConfirmations do
     Enum.each(callers, &GenServer.reply(&1, settled?))
     state = %{state | since: Map.delete(state.since, peer)}
 
-    # The answer for a peer that has died may come after its :nodedown, so nothing would remove
-    # it.
+    # If the peer has died, the result may arrive after its :nodedown. It must not be cached then,
+    # because nothing would ever remove it.
     remember? = settled? and peer in Node.list()
     {:noreply, if(remember?, do: put_in(state.settled[peer], side), else: state)}
   end

@@ -8,12 +8,15 @@ defmodule NativeGossip.Repair.NameExchange do
   alias NativeGossip.Topology.Deadline
 
   @typedoc """
-  What one end thinks of the other. It is also `:done` if it isn't meant to exchange names.
+  The state of an exchange, as `global` on one of the two nodes sees it. `:forgotten` means that
+  it has no record of an exchange with the other node. The state is also `:done` if the node isn't
+  meant to exchange names.
   """
   @type state :: :done | :working | :forgotten
 
   @typedoc """
-  One end of an exchange, with its ID for the connection and the process that takes its lock.
+  One node's side of an exchange: its state, the ID that its `global` has for the connection, and
+  the process that takes the lock for its exchanges.
   """
   @type side :: %{state: state, id: integer | nil, locker: pid | nil}
 
@@ -37,8 +40,8 @@ defmodule NativeGossip.Repair.NameExchange do
   # How often to try for the lock. Registrations may hold it most of the time.
   @lock_tries 50
 
-  # How often to look whether a restarted exchange is over. `global` begins it after one to three
-  # seconds.
+  # How many times to poll for the end of a restarted exchange. `global` only begins the exchange
+  # after one to three seconds.
   @exchange_polls 500
 
   @doc "This node's side of its exchange with each connected node. This sends nothing."
@@ -63,7 +66,9 @@ defmodule NativeGossip.Repair.NameExchange do
 
   defp our_side(peer), do: side(Global.view(node()), peer)
 
-  @doc "The side of a view's node in its exchange with a peer."
+  @doc """
+  Extracts one node's side of its exchange with `peer` from the view of that node's `global`.
+  """
   @spec side(Global.view() | nil, peer :: node) :: side
   def side(nil, _peer), do: %{state: :done, id: nil, locker: nil}
 
@@ -73,7 +78,8 @@ defmodule NativeGossip.Repair.NameExchange do
   end
 
   @doc """
-  Whether a peer surely has the names of this node's processes. It is only asked if there are any.
+  Returns true if the peer is known to have all names that this node's processes have registered.
+  If there are no such names, the peer isn't asked.
   """
   @spec has_our_names?(node) :: boolean
   def has_our_names?(peer) do
@@ -94,12 +100,14 @@ defmodule NativeGossip.Repair.NameExchange do
   end
 
   @doc """
-  Asks a peer how far the exchange is, and waits for its answer. Names come and go, so after an
-  `earlier` stall, only those count as lost that were lost then too.
+  Asks a peer how far the exchange has come, and waits for its answer. A name may only seem lost
+  because it is just being registered or removed. So if an `earlier` stall is given, a name only
+  counts as lost if it was lost then too.
 
-  Our own side can't tell: it may be done, and still delete the peer's names when a late answer to
-  its greeting arrives. The peer is only done once it has sent that answer, so our names are read
-  again after the peer's side.
+  This node can't tell by itself whether the exchange is over. Its `global` may be done, and still
+  delete the peer's names when the peer's answer to its first message arrives late. The peer is
+  only done once it has sent that answer. So this function reads the peer's side first, and then
+  reads the names on this node again.
   """
   @spec progress(node, ours :: side, earlier :: stall | nil) :: progress
   def progress(peer, ours, earlier), do: progress(peer, ours, earlier, [node(), peer])
@@ -138,14 +146,16 @@ defmodule NativeGossip.Repair.NameExchange do
       else: compare_names(peer, owners)
   end
 
-  # Counting is enough, unless names have changed meanwhile.
+  # Comparing the number of names is enough, unless this node's names have changed since `before`
+  # was read.
   defp counts_agree?(owners, before, counts) do
     counts == Enum.map(owners, &MapSet.size(owned(before, &1))) and
       Global.names(node(), owners) == before
   end
 
-  # This sends no more than an exchange does. Our own table is read before and after the peer's,
-  # to allow for changes.
+  # Fetches the peer's names, which transfers no more data than an exchange does. Names may change
+  # meanwhile, so this node's table is read both before and after the peer's. A difference only
+  # counts if both reads show it.
   defp compare_names(peer, owners) do
     here = node()
     [before, theirs, later] = for node <- [here, peer, here], do: Global.names(node, owners)
@@ -157,7 +167,8 @@ defmodule NativeGossip.Repair.NameExchange do
   defp owned(names, owner), do: MapSet.filter(names, fn {_name, pid} -> node(pid) == owner end)
 
   @doc """
-  The nodes whose `global` doesn't answer this node or the peer. Their exchange needs all of them.
+  Returns the nodes whose `global` doesn't answer a ping from this node or from the peer. Any of
+  them blocks the exchange between the two, which needs a lock on all nodes.
   """
   @spec silent(peer :: node) :: [node]
   def silent(peer) do
@@ -174,12 +185,14 @@ defmodule NativeGossip.Repair.NameExchange do
   end
 
   @doc """
-  Starts a stalled exchange again, if it can finish now, and returns whether it did. For about a
-  second, the two lack each other's names, and they lose their locks on each other.
+  Restarts a stalled exchange if it can finish now, and returns whether it did. The restart has a
+  cost: the two nodes lack each other's names for about a second, and lose the locks that they
+  hold on each other.
 
-  The exchange can finish if all nodes answer and it gets their lock. So this takes that lock
-  first, and keeps it on the other nodes until the two need it: `global` only tries once a second,
-  and would lose it to busy registrations.
+  The exchange can only finish if all nodes answer, and if it gets the lock on all of them.
+  `global` only tries for that lock once a second, so frequent registrations could keep it out.
+  This function therefore takes the lock first, and holds it on all other nodes for the exchange
+  to share.
   """
   @spec restart(node, stall) :: boolean
   def restart(peer, stall) do
@@ -192,7 +205,8 @@ defmodule NativeGossip.Repair.NameExchange do
   end
 
   defp restart_locked(peer, %{ends: [{_, id_here}, {_, id_there}] = ends, lock: lock} = stall) do
-    # The last holder of the lock may have introduced the two.
+    # Check again now that we have the lock. Its previous holder may have been another exchange,
+    # which introduced the two nodes to each other and so ended the stall.
     stalled? = match?({:stalled, %{ends: ^ends}}, progress(peer, our_side(peer), stall))
 
     if stalled? do

@@ -1,14 +1,17 @@
 defmodule NativeGossip.Repair.RetryCap do
   @moduledoc false
-  # TCP doubles its pause with each retransmission. So after an outage, a connection can stay
-  # silent for as long again. Since Linux 6.15, a socket's pause can be capped.
+  # TCP doubles its pause with each retransmission. So when an outage ends, a connection can stay
+  # silent for as long as the outage lasted. Since Linux 6.15, a socket's pause can be capped, and
+  # this module sets that *cap*.
   #
-  # A socket only has the cap while it retransmits, because Linux gives up sooner on a capped
-  # socket that *probes*, as one does without a route or with a frozen peer: after 15 s, and after
-  # a second if it is closed and still has data to send.
+  # A socket only has the cap while it retransmits, because the cap does harm while a socket sends
+  # *probes*, as it does without a route or with a frozen peer. Linux gives up on such a socket
+  # sooner if it is capped: after 15 s, or after one second if it is closed and still has data to
+  # send.
   #
-  # A closed port can't lift its cap. So each cap is a process that holds a duplicate of the
-  # socket. It lifts the cap and lets go of the socket as soon as the connection ends.
+  # Once its Erlang port has closed, a socket's options can't be changed through that port. So
+  # each cap has a process that holds a duplicate of the socket. As soon as the connection ends,
+  # that process removes the cap and releases the duplicate.
   #
   # A socket is left alone if the user has set `keepalive`, `TCP_USER_TIMEOUT` or
   # `TCP_RTO_MAX_MS`, has lowered `net.ipv4.tcp_retries2` or `net.ipv4.tcp_rto_max_ms`, or if its
@@ -44,9 +47,10 @@ defmodule NativeGossip.Repair.RetryCap do
     # A sandbox may hide /proc/sys, so this asks a new socket.
     case TcpInfo.of_new_socket({@tcp, @rto_max, 4}) do
       <<@linux_cap::32-native>> when retries >= @linux_retries ->
-        # Linux derives its timeout from the cap, so a capped socket needs its own. This one
-        # outlasts that of an uncapped socket, whose first ten pauses are together shorter than
-        # two long ones.
+        # Linux derives the time after which it gives up on a socket from the cap, so a capped
+        # socket needs an explicit timeout. This one is longer than the timeout of an uncapped
+        # socket: there, the first ten pauses add up to less than two of `@linux_cap`, and each
+        # later pause lasts `@linux_cap`.
         {:ok, {(retries - 6) * @linux_cap, @cap}}
 
       <<_cap::32>> ->
@@ -65,9 +69,11 @@ defmodule NativeGossip.Repair.RetryCap do
   end
 
   @doc """
-  Caps a socket if it needs that now, and otherwise lifts our cap. Settings that aren't ours stay.
-  Takes and returns the process of the cap, or nil without one. It ends with the caller at the
-  latest.
+  Caps a socket if it needs the cap now, and otherwise lifts our cap. Settings that the user has
+  made are never changed.
+
+  `cap` is the process that holds the socket's cap, or nil if there is none. The return value is
+  the `cap` for the next call. That process ends at the latest when the caller does.
   """
   @spec adjust(cap :: pid | nil, sender :: port | pid, Otp.socket(), capped :: settings) ::
           pid | nil
@@ -114,7 +120,8 @@ defmodule NativeGossip.Repair.RetryCap do
     end
   end
 
-  # A timeout of ours would override the one that the user's keepalive settings give.
+  # Returns nil for a socket with `keepalive`, so that it isn't capped. Our `TCP_USER_TIMEOUT`
+  # would override the timeout that follows from the user's keepalive settings.
   defp read(port) do
     case :inet.getopts(port, [:keepalive, raw(@user_timeout, 4), raw(@rto_max, 4)]) do
       {:ok,
@@ -128,7 +135,8 @@ defmodule NativeGossip.Repair.RetryCap do
 
   defp raw(option, size), do: {:raw, @tcp, option, size}
 
-  # The cap is never in force without the timeout.
+  # The process that holds a cap. It sets the timeout before the cap, and removes it after the
+  # cap, because Linux would give up too soon on a socket that only has the cap.
   defp hold(caller, sender, socket, {timeout, cap}) do
     _ = Process.monitor(caller)
     _ = :erlang.monitor(if(is_port(sender), do: :port, else: :process), sender)

@@ -20,24 +20,28 @@ defmodule NativeGossip.Repair.Sockets do
   alias NativeGossip.Topology.{Distribution, Entry}
   alias NativeGossip.Util.Clock
 
-  # All times are in ms. A *look* walks all connections. The first pauses of TCP are short, so the
-  # cap may come this late.
+  # All times are in ms. In a *look*, this process checks the sockets of all connections. This is
+  # the usual time between two looks. TCP's first pauses between retransmissions are short anyway,
+  # so it does no harm if the `RetryCap` is set this late.
   @slow_tick 2_000
 
-  # While a socket may hold something up.
+  # The time between two looks while a socket may be blocking something: its connection has ended,
+  # or its TLS sender may be stuck.
   @quick_tick 250
 
-  # Changes share a look. It comes this much later for each connection that it walks, between the
-  # two ticks.
+  # When a connection begins or ends, the next look is delayed a little, so that one look covers
+  # several changes. The delay is this long for each open connection, but at least `@quick_tick`
+  # and at most `@slow_tick`.
   @delay_per_connection 50
 
   # The `TCP_USER_TIMEOUT` of a socket that this process can no longer look after. Linux closes it
   # once its peer has taken no data for this long. Docker kills a VM after 10 s.
   @last_timeout 8_000
 
-  # `open` and `ended` map the sender of each connection (`Distribution.senders/0`) to what is
-  # known about it. `socket` is nil for an unknown carrier, and `cap` is the process of its
-  # `RetryCap`. `due` is the time of the next look, if any.
+  # `open` and `ended` map the sender of each connection (`Distribution.senders/0`) to a map with
+  # two keys: `socket`, which is nil if the distribution uses an unknown carrier, and `cap`, the
+  # process that holds the socket's `RetryCap`. `due` is the time of the next look, if one is
+  # scheduled.
   @enforce_keys [:capped, :capped_at]
   defstruct @enforce_keys ++ [open: %{}, ended: %{}, due: nil]
 
@@ -77,8 +81,8 @@ defmodule NativeGossip.Repair.Sockets do
     end
   end
 
-  # The socket of a connection can't be found once that has ended, which it may do before the next
-  # look.
+  # Records the socket of a new connection right away. The connection may end before the next
+  # look, and its socket can't be found after that.
   def handle_info({:nodeup, _node, _info}, state) do
     flush_nodeups()
     state |> follow() |> look_soon()
@@ -86,8 +90,9 @@ defmodule NativeGossip.Repair.Sockets do
 
   def handle_info(_change, state), do: look_soon(state)
 
-  # A VM only ends once all its sockets have sent their data, and no process runs by then. So this
-  # leaves a timeout with the OS. Open connections only get it if the VM is stopping.
+  # A VM only exits once all its sockets have sent their data, and by then no process is left to
+  # abort them. So this sets a timeout on the sockets, which the OS enforces. The sockets of open
+  # connections only get it if the VM is stopping (see `before_vm_ends/0`).
   @impl true
   def terminate(_reason, state) do
     state = state |> follow() |> sweep(&dead?/1)
@@ -99,7 +104,8 @@ defmodule NativeGossip.Repair.Sockets do
         Map.merge(:persistent_term.get(__MODULE__, %{}), state.open)
       )
 
-      # The guard runs exactly as long as our application.
+      # Our application calls `before_vm_ends/0` when it stops. If it isn't running, we have to do
+      # that here. `GlobalGuard` shows that, because it runs exactly as long as the application.
       if not GlobalGuard.running?(), do: before_vm_ends()
     end
   end
@@ -135,7 +141,8 @@ defmodule NativeGossip.Repair.Sockets do
     end
   end
 
-  # An idle socket makes no progress either, but it has no data, and its peer answers.
+  # An idle socket also looks stalled, because it has sent nothing lately. So a socket only counts
+  # as stuck if it also has unsent data, or if its peer doesn't answer.
   defp stuck?(socket, info),
     do: TcpInfo.stalled?(info) and (holds_data?(socket) or TcpInfo.unanswered?(info))
 
@@ -204,8 +211,9 @@ defmodule NativeGossip.Repair.Sockets do
     Map.filter(ended, fn {_sender, %{socket: socket}} -> socket[:port] in ports end)
   end
 
-  # While nothing waits for a socket, it has to be stalled, so a host that doesn't answer gets
-  # time to come back. If something waits for it, such a host is enough.
+  # The test for a socket that something is waiting for, such as net_kernel or a VM that stops.
+  # Here it is enough that the other host doesn't answer. Other sockets are only aborted once they
+  # are stalled, which gives their host time to come back.
   defp dead?(info), do: TcpInfo.stalled?(info) or TcpInfo.unanswered?(info)
 
   defp info(%{socket: socket}) do

@@ -6,10 +6,11 @@ defmodule NativeGossip.Repair.TcpInfo do
   defstruct @enforce_keys
 
   @typedoc """
-    * `retransmits`, `probes`: how often in a row it has sent data again, or asked for room,
-      without an answer
-    * `sent_ms`, `answered_ms`: the time since it last sent data, and since the other host last
-      acknowledged anything
+    * `retransmits`: how many times in a row the socket has resent data without an answer
+    * `probes`: how many times in a row it has asked whether the other host has room for more
+      data, without an answer
+    * `sent_ms`, `answered_ms`: the time since the socket last sent data, and since the other host
+      last acknowledged anything
     * `timeout_ms`: how long an answer may take, judging by the round trips so far
   """
   @type t :: %__MODULE__{
@@ -20,11 +21,12 @@ defmodule NativeGossip.Repair.TcpInfo do
           timeout_ms: non_neg_integer
         }
 
-  # On a LAN, TCP has tried this often after 1.4 s.
+  # After this many unanswered tries in a row, the other host counts as dead. On a LAN, they take
+  # 1.4 s.
   @tries_of_a_dead_host 3
 
-  # In ms. Long enough for a long garbage collection, the migration of a VM, or a switch that
-  # fails over.
+  # In ms. A socket counts as stalled after this long without progress. That is enough to outlast
+  # a long garbage collection, the migration of a VM, or the failover of a switch.
   @patience 10_000
 
   @doc "The level, number and size of the socket option, or nil on other systems."
@@ -67,7 +69,10 @@ defmodule NativeGossip.Repair.TcpInfo do
 
   def parse(_odd), do: nil
 
-  @doc "Whether the other host has stopped answering. The host of a frozen node still does."
+  @doc """
+  Whether the other host has stopped answering. This is false if only the node is frozen, because
+  its host still acknowledges packets.
+  """
   @spec unanswered?(t) :: boolean
   def unanswered?(info), do: info.retransmits + info.probes >= @tries_of_a_dead_host
 

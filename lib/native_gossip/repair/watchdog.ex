@@ -47,7 +47,8 @@ defmodule NativeGossip.Repair.Watchdog do
 
   @impl true
   def handle_info(:tick, state) do
-    # If this node was frozen, it has missed signs of life itself. That time doesn't count.
+    # If this node itself was frozen, it couldn't receive signs of life from its peers. So a late
+    # tick adds at most two intervals to their silence.
     elapsed = min(Clock.now() - state.ticked_at, 2 * @tick_ms)
     state = %{state | ticked_at: Clock.now()}
 
@@ -86,8 +87,9 @@ defmodule NativeGossip.Repair.Watchdog do
     end
   end
 
-  # Returns the silence that the next tick adds to. A cut resets it, so if the topology's
-  # `disconnect` refuses, it is called again after another `down_after`.
+  # Acts on a peer's silence, and returns the duration from which the next tick continues to
+  # count. A cut resets it to 0. So if the topology's `disconnect` refuses to end the connection,
+  # it is called again after another `down_after`.
   defp react(entry, node, silent_ms) do
     case Liveness.verdict(silent_ms, entry.options.down_after, div(@tick_ms, 2)) do
       :alive ->
@@ -98,9 +100,9 @@ defmodule NativeGossip.Repair.Watchdog do
         silent_ms
 
       :cut ->
-        # Once one node cuts, `global` ends the other nodes' connections to this peer too. So the
-        # cut waits one tick, in which their watchdogs reach the same verdict and can report the
-        # right reason.
+        # As soon as one node cuts its connection to this peer, `global` makes the other nodes
+        # disconnect from the peer too. So the cut is delayed by one tick. That gives their
+        # watchdogs time to reach the same verdict, so that they report the right reason.
         Cut.start(entry, node, :down_after, @tick_ms)
         0
     end
@@ -134,8 +136,9 @@ defmodule NativeGossip.Repair.Watchdog do
     }
   end
 
-  # A heartbeat says nothing about a connection over another network, so it only counts from the
-  # connection's address.
+  # A heartbeat that arrives over one network doesn't show that a connection over another network
+  # works. So heartbeats only count as a sign of life if they come from the connection's remote
+  # address.
   defp same_network?(entry, node, %{peer: {address, _port}}) do
     address in Entry.sources(entry, Atom.to_string(node))
   end
