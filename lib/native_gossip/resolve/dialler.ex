@@ -3,22 +3,25 @@ defmodule NativeGossip.Resolve.Dialler do
   # Finds the address and the port at which Erlang dials a node. It runs in the process that sets
   # up the connection.
   #
-  # It races several *ways* to find them (`t:Route.way/0`). One is always Erlang's own, which
-  # resolves the host name and asks epmd, and no way waits long for another. So a node that Erlang
-  # can dial without help is still reached as quickly. There are two exceptions: a TLS dial that
-  # would cross the peer's own waits, and a route that seems sure isn't raced.
-  #
-  # In two cases, a dial goes to a node's old port and fails. In both, the node is back on another
-  # port, without heartbeats:
-  #
-  #   * Another node has taken the old port, and epmd takes longer than the lead of Erlang's way.
-  #   * The node still counts as heard: it was killed while it wasn't connected, or a last
-  #     heartbeat arrived after its connection had closed, which `System.halt/1` can cause. That
-  #     ends when it counts as silent, or with one failed attempt of the strategy if the old port
-  #     is free.
-  #
   # A node is *heard* if its heartbeats arrive here. Its *place* is what they say about its
   # addresses and its port (`t:Native.place/0`). Nothing here waits for a topology's loop.
+  #
+  # The dialler races several *ways* to find the address and the port (`t:Route.way/0`). One of
+  # them is always Erlang's own, which resolves the host name and asks epmd, and no way waits long
+  # for another. So a node that Erlang could dial without help is still reached just as quickly.
+  # There are two exceptions. With TLS, a dial may first wait for the peer to dial this node (see
+  # `outranked?/1`). And there is no race if the heartbeats leave only one endpoint to choose (see
+  # `Route.sure/3`).
+  #
+  # If a node has come back on another port and sends no heartbeats, a dial can still go to its
+  # old port and fail. That happens in two cases:
+  #
+  #   * Another node has taken the old port, and epmd doesn't answer within the head start that
+  #     Erlang's way gets.
+  #   * The node still counts as heard. Either it was killed while it wasn't connected, or its
+  #     last heartbeat arrived after its connection had closed, which `System.halt/1` can cause.
+  #     This lasts until the node counts as silent or, if the old port is free, until one of the
+  #     strategy's attempts to connect has failed.
 
   alias NativeGossip.{Native, Otp}
   alias NativeGossip.Resolve.{Hearsay, Route}
@@ -31,25 +34,27 @@ defmodule NativeGossip.Resolve.Dialler do
   @typedoc "The node `name@host`, and the family of the carrier."
   @type t :: %__MODULE__{name: charlist, host: charlist, family: Address.family()}
 
-  # All times are in ms. On a LAN, one way has its outcome before the next one starts.
+  # All times are in ms. This is how long a way runs before the next one starts too. On a LAN,
+  # that is enough for it to succeed or fail.
   @way_head_start 25
 
-  # The rounds of the scheduler that Erlang's way waits for at most: three for the resolver, and
-  # two for `:init`.
+  # On a busy node, Erlang's way has to wait for at most this many rounds of the scheduler: three
+  # for the resolver, and two for `:init`. See `let_erlang_lead/0`.
   @erlang_yields 5
 
   # The first address may be inside a VPN. It gets enough time to resend a lost packet before the
   # next one is tried.
   @address_head_start 1_200
 
-  # If the name server is dead, the ways start after this time. Erlang's keeps waiting for it.
+  # How long a dial waits for the host name to resolve before the race starts anyway, as when the
+  # name server is down. Erlang's way then keeps waiting for the name.
   @lookup_timeout 300
 
-  # Between two rounds of questions for a node that `global` expects.
+  # The pause between two rounds of `search/1`, which asks where a node is.
   @search_pause 25
 
-  # How often a dial that waits for its peer's checks that one is still to come. A node that joins
-  # may have many such dials.
+  # While a dial waits for the peer to dial this node instead, it checks at this interval whether
+  # `global` still expects that peer. A node that joins may have many such dials waiting at once.
   @introduction_pause 200
 
   @doc """
@@ -114,18 +119,20 @@ defmodule NativeGossip.Resolve.Dialler do
     end
   end
 
-  # When `global` introduces two nodes, both dial, and Erlang drops the dial of the lesser name.
-  # With TLS, it only does that after the handshake, which doubles the work of a node that joins.
-  # So the lesser name waits, and Erlang ends this process when the peer's dial arrives.
+  # Whether this node should wait for the peer's dial. When `global` introduces two nodes, both
+  # dial, and Erlang drops the dial of the node with the lesser name. With TLS, it only does that
+  # after the handshake, which doubles the work of a node that joins. So the node with the lesser
+  # name waits, and Erlang ends the waiting process when the peer's dial arrives.
   defp outranked?(target) do
     String.ends_with?(Distribution.proto_dist(), "_tls") and
       Atom.to_string(node()) < node_name(target) and
       expected?(target)
   end
 
-  # `global` stops expecting a peer once another node has lost it. No dial will come from there
-  # then. No node reports that if all of the peer's peers die with it, or with
-  # `prevent_overlapping_partitions false`.
+  # Waits until `global` no longer expects the peer. That happens when another node reports that
+  # it has lost the peer, which then won't dial this node. There is no such report if all nodes
+  # that were connected to the peer die with it, or with `prevent_overlapping_partitions false`.
+  # So the caller limits the wait.
   defp wait_while_expected(target) do
     Process.sleep(@introduction_pause)
     if expected?(target), do: wait_while_expected(target), else: :ok
@@ -135,7 +142,8 @@ defmodule NativeGossip.Resolve.Dialler do
 
   defp choose(target, entry, place), do: sure_or(target, place, &race(target, entry, place, &1))
 
-  # Only a route that isn't sure is checked. `check` gets the result of the lookup.
+  # Returns the endpoint without testing it if there is only one to choose (`Route.sure/3`).
+  # Otherwise calls `check` with the result of resolving the host name.
   defp sure_or(target, place, check) do
     lookup = look_up(target)
     with :unsure <- Route.sure(lookup, place, target.family), do: check.(lookup)
@@ -157,8 +165,8 @@ defmodule NativeGossip.Resolve.Dialler do
         {:ok, endpoint}
 
       {:error, _reason} ->
-        # One failed check of a node that is gone is enough. Until it is heard again, dials fail
-        # as quickly as Erlang's.
+        # If the node has left or was lost, forget its place after this one failure. Until it is
+        # heard again, further dials then fail as quickly as they would with plain Erlang.
         :ok = Native.forget_if_gone(entry.native, node_name(target))
         {:error, :ehostunreach}
     end
@@ -205,15 +213,16 @@ defmodule NativeGossip.Resolve.Dialler do
     with {:ok, address} <- resolve(target, :infinity), do: ask_epmd(address, target)
   end
 
-  # Another node may have the port of one that is gone. So that port must not overtake Erlang's
-  # way, unless this has no address.
+  # If the node has left or was lost, another node may be listening on its old port. So Erlang's
+  # way gets a further head start, unless it can't succeed because the host name doesn't exist.
   defp by_heartbeats(target, place, lookup, accepted) do
     if place.gone and lookup != {:error, :nxdomain}, do: let_erlang_lead()
     by_place(target, place, address_or_nil(lookup), accepted)
   end
 
-  # Erlang's way waits for processes of normal priority. On an overloaded node, its head start
-  # only begins after that.
+  # Erlang's way depends on processes of normal priority, which are slow to run on an overloaded
+  # node. So this process first yields at normal priority to let them run, and only then waits out
+  # the head start.
   defp let_erlang_lead do
     priority = Process.flag(:priority, :normal)
     for _yield <- 1..@erlang_yields, do: :erlang.yield()
@@ -227,15 +236,19 @@ defmodule NativeGossip.Resolve.Dialler do
     Deadline.first(checks, @address_head_start, checks_timeout(place, candidates))
   end
 
-  # While our dial waits for a host that is gone, Erlang may turn down the dial of the node that
-  # replaces it. So the checks of such a host give up soon.
+  # While our dial waits for a host that is gone, Erlang may reject an incoming dial from the node
+  # that replaces it. So if the node has left or was lost, the checks of its addresses get a short
+  # timeout.
   defp checks_timeout(%{gone: true}, candidates), do: @address_head_start * length(candidates)
   defp checks_timeout(%{gone: false}, _candidates), do: :infinity
 
-  # `global` dials each node that a peer is connected to, often before any peer can give us its
-  # address. If that dial fails, `global` cuts other connections. So the search repeats for as
-  # long as `global` expects the node. There is none for other nodes: a call to one that is gone
-  # would wait for all peers, including frozen ones.
+  # Searches for a node in new heartbeats, and by asking the connected nodes. `global` dials each
+  # node that a peer is connected to, often before any peer can give us its address. If that dial
+  # fails, `global` cuts other connections. So the search repeats for as long as `global` expects
+  # the node.
+  #
+  # Nodes that `global` doesn't expect aren't searched for. Otherwise, a call to a node that is
+  # gone would wait for the answers of all peers, including frozen ones.
   defp search(target) do
     if expected?(target) do
       with {:error, _unheard} <- by_new_heartbeat(target),
@@ -248,8 +261,8 @@ defmodule NativeGossip.Resolve.Dialler do
     end
   end
 
-  # Erlang's way already runs beside the search. Racing it here too would make the next round wait
-  # for the name server.
+  # Leaves out Erlang's way, which already runs in parallel with the search. If it were raced here
+  # too, the search's next round would have to wait for the name server.
   defp by_new_heartbeat(target) do
     case heard(target) do
       {_entry, %{gone: false} = place} ->
@@ -280,8 +293,9 @@ defmodule NativeGossip.Resolve.Dialler do
     end
   end
 
-  # Many hosts resolve unknown names to the loopback. There, this node may have the peer's port,
-  # or the same name in epmd. So an open port doesn't count if it is our own.
+  # Many hosts resolve unknown names to the loopback address. On the loopback, this node itself
+  # may listen on the same port as the peer, or be registered in epmd under the same name. So an
+  # open port doesn't count if it is this node's own.
   defp check(endpoint, target) do
     if Distribution.own_listener?(endpoint) do
       {:error, :own_listener}

@@ -7,8 +7,8 @@ defmodule NativeGossip.Resolve.Hearsay do
   alias NativeGossip.Topology.{Deadline, Directory, Distribution}
   alias NativeGossip.Util.{Address, NodeName}
 
-  # In ms. Peers are asked in turn, since asking all at once would take N³ messages when N nodes
-  # start.
+  # In ms. Peers are asked one after another, since asking all at once would take N³ messages when
+  # N nodes start.
   @peer_head_start 100
   @round_timeout 1_500
   @port_timeout 500
@@ -88,7 +88,8 @@ end
 
 defmodule NativeGossip.Topology.Hearsay do
   @moduledoc false
-  # The name by which nodes of all versions call each other.
+  # Other nodes call `tell/1` under this module name, whatever their version, so the name must not
+  # change.
 
   @spec tell(node :: String.t()) :: {[:inet.ip_address()], :inet.port_number()} | nil
   def tell(name) do

@@ -20,8 +20,9 @@ defmodule NativeGossip.Resolve.Route do
   @type candidate :: {:inet.ip_address(), :inet.port_number() | :epmd}
 
   @doc """
-  The ways to a node whose heartbeats have arrived, in order. Once it is gone, another node may
-  have its port, and a new one its name. So its heartbeats no longer come first.
+  The ways to try for a node whose heartbeats have arrived, in order. The heartbeats come first,
+  unless the node is `gone`, which means that it has left or was lost. Another node may then have
+  taken its port, and a new node may have taken its name.
   """
   @spec ways(Native.place()) :: [way, ...]
   def ways(%{gone: false}), do: [:heartbeats, :erlang]
@@ -42,9 +43,13 @@ defmodule NativeGossip.Resolve.Route do
   end
 
   @doc """
-  The endpoint, if there is nothing to choose from: the heartbeats prove one address, and the
-  `lookup` of the name leads there or nowhere. A check would only double the TCP connections.
-  After a failed dial, the name's epmd may know a better port.
+  Returns the endpoint if there is only one to choose: the heartbeats prove a single address, and
+  the `lookup` of the host name either gives that address or finds that the name doesn't exist.
+  Such an endpoint is dialled without first testing its port, which would only double the number
+  of TCP connections.
+
+  If the last dial failed and the name resolves, the result is `:unsure`, because the epmd at that
+  address may know a better port.
   """
   @spec sure(lookup :: {:ok | :error, term}, Native.place(), Address.family()) ::
           {:ok, candidate} | :unsure
@@ -59,9 +64,9 @@ defmodule NativeGossip.Resolve.Route do
   end
 
   @doc """
-  Moves a candidate to the end if it accepted the TCP connection of the last dial, and that dial
-  still failed: the name may resolve to the wrong host. A peer that was merely down accepts no
-  connection, so the order stays.
+  Moves the address `accepted` to the end if the last dial failed although that address accepted
+  the TCP connection. The host name may resolve to the wrong host then. If the peer was merely
+  down, no address accepted a connection, so the order stays the same.
   """
   @spec demote([candidate], accepted :: :inet.ip_address() | nil, Native.place()) :: [candidate]
   def demote(candidates, accepted, %{unreachable: true}) do
