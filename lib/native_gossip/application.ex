@@ -27,8 +27,8 @@ defmodule NativeGossip.Application do
     state
   end
 
-  # After an upgrade, the new version may have other events. So it attaches a log handler of its
-  # own.
+  # Detaches the log handler, so that the new version attaches its own after a hot upgrade. That
+  # version may emit other events.
   @impl true
   def stop(_state) do
     _ = LogFilter.remove()

@@ -1,8 +1,9 @@
 defmodule NativeGossip.Native do
   @moduledoc false
-  # The NIFs. One process, `NativeGossip.Topology.Loop`, serves a loop. Only that process may call
-  # `status/1`, `peers/1` and `roll_call/1`, because any other would have to wait for the loop.
-  # Others go through `Loop.ask/3`.
+  # The NIFs of the Rust library. Each Rust loop is served by one process, a
+  # `NativeGossip.Topology.Loop`. Only that process may call `status/1`, `peers/1` and
+  # `roll_call/1`, because any other would block while the loop is being served. Other processes
+  # use `Loop.ask/3`.
   #
   # A module with NIFs can't be reloaded while it is loaded, so this one contains little but
   # stubs.
@@ -11,7 +12,7 @@ defmodule NativeGossip.Native do
   @compile {:autoload, false}
   @on_load :load
 
-  @typedoc "A loop: a node of the protocol with its socket."
+  @typedoc "A Rust loop, which runs the gossip protocol for one topology and owns its socket."
   @opaque t :: reference
 
   @typedoc """
@@ -45,16 +46,18 @@ defmodule NativeGossip.Native do
   Opens a loop with options from `NativeGossip.Options.validate!/2`. The first call of `serve/4`
   opens its socket.
 
-  The caller is its owner: it gets `{:gossip_peer, node}` for each node that it should connect to,
-  and the loop closes when it ends.
+  The caller becomes the loop's owner, and the loop closes when its owner exits. The owner gets
+  the message `{:gossip_peer, node}`, called an *announcement*, for each node that it should
+  connect to.
 
-  That message is an *announcement*. A connected node is announced again after `refresh_interval`
-  milliseconds, when its next heartbeat arrives. With nil it isn't: the owner must then report
-  each `:nodeup`, and the loop gives other nodes time to connect first.
+  A node that is already connected is announced again with its first heartbeat after
+  `refresh_interval` milliseconds. If `refresh_interval` is nil, connected nodes aren't announced
+  again. The owner must then report each `:nodeup`, and the loop gives other nodes time to connect
+  first.
 
-  Raises `ErlangError` with `{code, text}`, the error of the system, if there are no file
-  descriptors left. Its stack trace contains the options. `NativeGossip.Topology.Loop.open/3`
-  handles both.
+  Raises `ErlangError` with the OS error as `{code, text}` if there are no file descriptors left.
+  The stack trace of that error contains the options, including the secret.
+  `NativeGossip.Topology.Loop.open/3` turns it into a readable error without them.
   """
   @spec open(NativeGossip.Options.t(), refresh_interval :: pos_integer | nil) :: t
   def open(_options, _refresh_interval), do: :erlang.nif_error(:not_loaded)
@@ -68,7 +71,7 @@ defmodule NativeGossip.Native do
   sent. With `:dynamic`, the loop still announces every node that it hears, since this node gets
   its name from the first one it connects to.
 
-  With `debug`, each heartbeat is an event. `NativeGossip.Topology.Event` lists the events.
+  With `debug`, each heartbeat is an event. `NativeGossip.Topology.EventTable` lists the events.
 
   Raises `ErlangError` with `{code, text}`, like `open/2`, if the system can't wait for packets.
   """
@@ -90,8 +93,9 @@ defmodule NativeGossip.Native do
   def peers(_loop), do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  The connected peers with the time since each was heard. With `down_after`, late ones are asked
-  for a heartbeat.
+  The watchdog's *roll call*: returns the connected peers, each with the time since its last
+  heartbeat. With the option `down_after`, this also makes the loop ask peers whose heartbeat is
+  late to send one.
   """
   @spec roll_call(t) :: [{node, ms :: non_neg_integer}]
   def roll_call(_loop), do: :erlang.nif_error(:not_loaded)
@@ -103,7 +107,10 @@ defmodule NativeGossip.Native do
   @spec place(t, name :: String.t()) :: place | nil
   def place(_loop, _name), do: :erlang.nif_error(:not_loaded)
 
-  @doc "Withdraws the place of a peer that is `gone`. It is back with the peer's next heartbeat."
+  @doc """
+  Makes `place/2` return nil for a peer if its place is marked as `gone`. The peer's next
+  heartbeat restores the place.
+  """
   @spec forget_if_gone(t, name :: String.t()) :: :ok
   def forget_if_gone(_loop, _name), do: :erlang.nif_error(:not_loaded)
 
@@ -115,8 +122,9 @@ defmodule NativeGossip.Native do
   def waiting?(_loop), do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  Reports the outcome of an announcement, once for each, or a connection that began or ended
-  without one.
+  Tells the loop what became of a connection. Call it once for each `{:gossip_peer, node}`
+  message, with the outcome of the attempt to connect. Also call it when a connection begins or
+  ends without such a message.
   """
   @spec report(t, node, outcome) :: :ok
   def report(_loop, _node, _outcome), do: :erlang.nif_error(:not_loaded)
@@ -133,8 +141,8 @@ defmodule NativeGossip.Native do
   def set_port(_loop, _port), do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  Sets whether the socket takes packets that are sent to this host, and not to a group or a
-  subnet. At first it does.
+  Sets whether the socket receives unicast packets, which are addressed to this host rather than
+  to a group or a subnet. A new loop receives them.
   """
   @spec set_unicast(t, boolean) :: :ok
   def set_unicast(_loop, _takes_unicast?), do: :erlang.nif_error(:not_loaded)
@@ -155,8 +163,8 @@ defmodule NativeGossip.Native do
   def loops, do: :erlang.nif_error(:not_loaded)
 
   @doc """
-  The pause in ms after this number of log lines about the same thing: none at first, then
-  doubling to four hours.
+  How long to wait before logging the same thing again, in ms, after it has been logged `lines`
+  times. The pause is 0 for no lines, and then doubles with each line, up to four hours.
   """
   @spec log_pause(lines :: non_neg_integer) :: non_neg_integer
   def log_pause(_lines), do: :erlang.nif_error(:not_loaded)
@@ -165,7 +173,10 @@ defmodule NativeGossip.Native do
   @spec matches?(pattern :: String.t(), name :: String.t()) :: boolean
   def matches?(_pattern, _name), do: :erlang.nif_error(:not_loaded)
 
-  @doc "The names that events from Rust use, for a test that each has a sentence."
+  @doc """
+  The names of all events, faults and refusals that the Rust code can report. A test uses them to
+  check that each has a log message.
+  """
   @spec names() :: %{events: [atom], faults: [atom], refusals: [atom]}
   def names, do: :erlang.nif_error(:not_loaded)
 

@@ -10,8 +10,9 @@ defmodule NativeGossip.Otp do
   @type endpoint :: {:inet.ip_address(), :inet.port_number()}
 
   @typedoc """
-  `owner` is the process that runs it, and `received` counts its packets. Some carriers have no
-  `peer`.
+  A connection to another node. `owner` is the process that runs the connection, and `received`
+  counts the packets that have arrived. `peer` is the remote endpoint, or nil if the
+  distribution's carrier has no IP address and port.
   """
   @type connection :: %{owner: pid, received: non_neg_integer, peer: endpoint | nil}
 
@@ -40,8 +41,8 @@ defmodule NativeGossip.Otp do
   end
 
   @doc """
-  The connection to a node, also while a new one waits to replace it. This asks its owner, and not
-  net_kernel.
+  Returns the connection to a node, even if a new connection is waiting to replace it. This asks
+  the process that owns the connection, and doesn't wait for net_kernel.
   """
   @spec connection(node) :: connection | nil
   def connection(node), do: or_else(nil, fn -> read_connection(node, @settle_tries) end)
@@ -82,7 +83,8 @@ defmodule NativeGossip.Otp do
   end
 
   @doc """
-  The nodes that `:net_kernel.allow/1` has let in. An empty list allows all. Documented since OTP 28.
+  The nodes that `:net_kernel.allow/1` has let in. An empty list allows all. Documented since
+  OTP 28.
   """
   @spec allowed() :: [node]
   def allowed do
@@ -101,8 +103,8 @@ defmodule NativeGossip.Otp do
   end
 
   @doc """
-  Whether the caller only wants to know which protocol fits a node. Before OTP 28, that happens
-  inside net_kernel.
+  Whether Erlang is only calling the epmd module to choose the distribution protocol for a node,
+  and not to dial it. Before OTP 28, that call runs inside net_kernel.
   """
   @spec selecting_protocol?() :: boolean
   def selecting_protocol? do
@@ -111,10 +113,12 @@ defmodule NativeGossip.Otp do
   end
 
   @doc """
-  Whether the process that sends to a node was asked to exit, and hasn't read that yet.
+  Whether the sender process of a TLS connection has an exit signal in its mailbox that it hasn't
+  handled yet.
 
-  Erlang ends a TLS connection with an exit signal, which its sender traps. While that is stuck in
-  a send, the signal stays in its mailbox, and net_kernel or the peer's new connection waits.
+  Erlang ends a TLS connection with an exit signal, which the sender traps. If the sender is stuck
+  in a send, the signal stays in its mailbox. Until the sender exits, net_kernel or the peer's new
+  connection has to wait.
   """
   @spec ignores_exit?(sender :: pid) :: boolean
   def ignores_exit?(sender) do
@@ -143,8 +147,8 @@ defmodule NativeGossip.Otp do
   end
 
   @doc """
-  Reads the exit reason of a process that failed to set up a connection. They come from dist_util
-  and inet_tls_dist.
+  Classifies the exit reason of a process that failed to set up a connection. These reasons come
+  from OTP's `dist_util` and `inet_tls_dist`.
   """
   @spec setup_failure(reason :: term) :: setup_failure
   # The digest of the cookie is what this node sends last. If the other side then closes, it
@@ -291,14 +295,15 @@ defmodule NativeGossip.Otp do
     or_else({:error, :closed}, fn ->
       true = open?(socket)
 
-      # Not every system can tell these about a descriptor: macOS has no SO_DOMAIN.
+      # Passes the domain, type and protocol explicitly, because not every system can read them
+      # from a descriptor. For example, macOS has no SO_DOMAIN.
       {{address, _port}, _remote} = socket.ends
       kind = %{domain: Address.family(address), type: :stream, protocol: :tcp}
       {:ok, duplicate} = :socket.open(socket.descriptor, Map.put(kind, :dup, true))
 
       # The VM may close the descriptor at any moment, even while its port is still listed, and
-      # give its number to another socket. A duplicate can't change, so its ends show whether it
-      # is ours.
+      # reuse its number for another socket. A duplicate always refers to the same socket, so
+      # comparing its endpoints shows whether we got the right one.
       true = ends(duplicate) == socket.ends
       {:ok, duplicate}
     end)

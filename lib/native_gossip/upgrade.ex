@@ -28,7 +28,9 @@ defmodule NativeGossip.Upgrade do
     stop = [call(:check_topologies), :point_of_no_return, call(:stop_topologies)]
     start = [call(:start_topologies)]
 
-    # OTP runs the appup of the higher version, whose `replace_code/0` the lower one may lack.
+    # OTP uses the appup of the higher version in both directions, and the lower version may lack
+    # `replace_code/0`. So an upgrade loads this module before it calls that function, and a
+    # downgrade loads it afterwards.
     up = stop ++ [{:load_module, __MODULE__}, call(:replace_code)] ++ start
     down = stop ++ [call(:replace_code), {:load_module, __MODULE__}] ++ start
 
@@ -56,13 +58,13 @@ defmodule NativeGossip.Upgrade do
   end
 
   @doc """
-  Restarts the application with the modules that are now in the code path. The appup loads this
-  one.
+  Restarts the application with the modules that are now in the code path. It doesn't load this
+  module, which the appup does in a separate step.
   """
   @spec replace_code() :: :ok
   def replace_code do
-    # The result of `info/0` isn't documented. `Otp` can't wrap it: that module is still the old
-    # version's.
+    # The result of `:application.info/0` isn't documented. Such calls belong in `Otp`, but at
+    # this point that module is still the old version, which may lack the function.
     restart_type = :application.info()[:started][:native_gossip]
     if restart_type, do: :ok = Application.stop(:native_gossip)
 
@@ -70,7 +72,8 @@ defmodule NativeGossip.Upgrade do
     {:ok, [{:application, :native_gossip, keys}]} = :file.consult(file)
     modules = keys[:modules] -- [Native, __MODULE__]
 
-    # Child specs name `Redacted`, so it stays even if the other version doesn't have it.
+    # Running supervisors have child specs that refer to `Redacted`. So that module stays loaded
+    # even if the version being installed doesn't have it.
     dropped = loaded_beside(Epmd) -- [Native, Redacted, __MODULE__ | modules]
 
     # A module with NIFs can only be loaded once the old one is gone. Without a topology, nothing
@@ -79,8 +82,8 @@ defmodule NativeGossip.Upgrade do
     _killed? = :code.purge(Native)
     {:module, Native} = :code.load_file(Native)
 
-    # This only purges what an earlier upgrade has left, so it kills no process that is just
-    # calling us.
+    # The purge only removes old code that an earlier upgrade has left behind. So it doesn't kill
+    # processes that are calling our current modules right now.
     Enum.each(modules ++ dropped, &:code.purge/1)
     :ok = :code.atomic_load(modules)
     Enum.each(dropped, &:code.delete/1)
@@ -129,7 +132,7 @@ defmodule NativeGossip.Upgrade do
       _started -> []
     end
   catch
-    # The supervisor is gone, and starts its children when it returns.
+    # The supervisor isn't running. It starts its children itself when it is restarted.
     :exit, {:noproc, _} -> []
     :exit, {reason, _call} -> [{id, reason}]
   end

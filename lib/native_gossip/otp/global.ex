@@ -1,7 +1,10 @@
 defmodule NativeGossip.Otp.Global do
   @moduledoc false
-  # The part of `Otp` that is about `global`. Other nodes needn't have this library. Questions to
-  # them have no timeout, and are only asked over a connection that exists.
+  # Everything that relies on undocumented parts of `global`. As in `Otp`, a function that reads
+  # those parts returns a fallback if they have changed.
+  #
+  # The functions also work on nodes that don't have this library. Calls to another node have no
+  # timeout, and are only made if that node is already connected.
 
   import NativeGossip.Otp, only: [or_else: 2]
 
@@ -24,8 +27,9 @@ defmodule NativeGossip.Otp.Global do
   @type registration :: {name :: term, pid}
 
   @typedoc """
-  A locker's share in the lock for an exchange. Each time that it takes the lock, it gets a new
-  `monitor`.
+  A *hold* records that a locker process holds the lock for an exchange of names. Several
+  processes can hold that lock at once. `monitor` is new each time that the locker takes the lock,
+  so it tells two holds of the same locker apart.
   """
   @type hold :: %{locker: pid, monitor: reference}
 
@@ -51,8 +55,8 @@ defmodule NativeGossip.Otp.Global do
     or_else(false, fn ->
       request = :gen_server.send_request(@server, :get_known)
 
-      # A dial must not wait for `global`'s turn. Asking a process for its status gives it one at
-      # the caller's priority.
+      # On an overloaded node, a dial must not wait until `global` is scheduled. Asking for a
+      # process's status makes the runtime schedule it at the caller's priority.
       _status = Process.info(Process.whereis(@server), :status)
 
       {:reply, known} = :gen_server.receive_response(request, @timeout)
@@ -94,8 +98,8 @@ defmodule NativeGossip.Otp.Global do
   end
 
   @doc """
-  The view of a node's `global`. It is nil if that doesn't take part, or if its OTP release keeps
-  its state differently.
+  Reads the state of a node's `global`. Returns nil if that node doesn't exchange names (see
+  `takes_part?/1`), or if its OTP release stores the state differently.
   """
   @spec view(node, owners :: [node]) :: view | nil
   def view(node, owners \\ []) do
@@ -120,8 +124,8 @@ defmodule NativeGossip.Otp.Global do
   end
 
   @doc """
-  The names that a node has for processes on the `owners`, once its `global` has read the messages
-  that wait for it.
+  Returns the names in `node`'s table whose processes run on one of the nodes in `owners`. The
+  table is only read after that node's `global` has handled the messages in its mailbox.
   """
   @spec names(node, owners :: [node]) :: MapSet.t(registration)
   def names(node, owners) do
@@ -171,7 +175,10 @@ defmodule NativeGossip.Otp.Global do
   @spec exchange_lock(pid, pid) :: {:global, [pid]}
   def exchange_lock(here, there), do: {:global, Enum.sort([here, there])}
 
-  @doc "The holds of lockers on this node. This sends nothing."
+  @doc """
+  Returns the holds that lockers, local or remote, have on this node's lock. This only reads a
+  local table.
+  """
   @spec holds() :: [hold]
   def holds do
     or_else([], fn ->
@@ -193,8 +200,8 @@ defmodule NativeGossip.Otp.Global do
   end
 
   @doc """
-  Ends a hold, as the loss of its locker's node would. `global` ignores this if the hold has
-  ended.
+  Releases a hold by sending `global` the :DOWN message that it would get if the locker's node
+  were lost. `global` ignores the message if the hold has already ended.
   """
   @spec release(hold) :: :ok
   def release(hold) do
@@ -204,13 +211,15 @@ defmodule NativeGossip.Otp.Global do
 
   @doc """
   Makes `global` on this node and on a peer forget each other, and exchange their names again.
-  These are the messages with which `global_group` takes a connected node out and back in.
-  `global` ignores them unless they have its ID for the connection.
+  This sends the messages with which `global_group` removes a connected node from the group and
+  adds it again. `global` ignores such a message unless it carries the ID that this `global` has
+  for the connection.
   """
   @spec restart_exchange(peer :: node, id_here :: integer | nil, id_there :: integer | nil) :: :ok
   def restart_exchange(peer, id_here, id_there) do
-    # Each end has to forget the other before that one starts again, which the order of these
-    # messages ensures. After a failed dial, `global` has forgotten the ID too.
+    # Each node has to forget the other before the other restarts the exchange, and the order of
+    # these messages ensures that. After a failed dial, `global` has also forgotten the
+    # connection's ID, and expects `:not_connected` instead.
     restart = fn ->
       for change <- [:group_nodedown, :group_nodeup] do
         message = {change, node(), id_there || :not_connected}
@@ -228,8 +237,8 @@ defmodule NativeGossip.Otp.Global do
 
   defp protocol, do: {:gen_server, :call, [@server, :get_protocol_version, :infinity]}
 
-  # Makes several calls on a node, in one round trip. Unlike a message, the answer of `:erpc`
-  # never makes that node dial.
+  # Makes several calls on a node, in one round trip. This uses `:erpc` because its reply, unlike
+  # an ordinary message, never makes the other node dial this one if the connection has ended.
   defp ask(node, calls) do
     functions =
       for {module, name, list} <- calls, do: Function.capture(module, name, length(list))

@@ -78,7 +78,10 @@ defmodule NativeGossip.Util.Address do
     end
   end
 
-  @doc "Whether a node name, such as `a@localhost`, leads to the host on which it is dialled."
+  @doc """
+  Whether the host in a node name is `localhost` or a loopback address. Dialling such a name
+  always leads to the caller's own host.
+  """
   @spec loopback_name?(node | nil) :: boolean
   def loopback_name?(node) do
     host = NodeName.host(node)
