@@ -27,7 +27,8 @@ defmodule NativeGossip.Topology.Deadline do
   previous one has failed, or has run for `head_start` ms. Earlier calls keep running.
 
       iex> slow = fn -> Process.sleep(:infinity) end
-      iex> NativeGossip.Topology.Deadline.first([slow, fn -> :error end, fn -> {:ok, 3} end], 10, 60_000)
+      iex> calls = [slow, fn -> :error end, fn -> {:ok, 3} end]
+      iex> NativeGossip.Topology.Deadline.first(calls, 10, 60_000)
       {:ok, 3}
   """
   @spec first([call], head_start :: timeout, timeout) :: {:ok, term} | {:error, term}

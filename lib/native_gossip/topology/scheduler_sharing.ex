@@ -47,11 +47,16 @@ defmodule NativeGossip.Topology.SchedulerSharing do
   Says what the loop at `position` does at the time `now`: serve for the rest of its shift, or
   wait for its next one. Of all `loops`, only `at_once` may serve together. Times are in ms.
 
-      iex> for position <- [0, 1, 4], do: NativeGossip.Topology.SchedulerSharing.shift(position, 5, 2, 110)
+      iex> alias NativeGossip.Topology.SchedulerSharing
+      iex> for position <- [0, 1, 4], do: SchedulerSharing.shift(position, 5, 2, 110)
       [wait: 40, wait: 40, serve: 40]
   """
-  @spec shift(position :: integer, loops :: pos_integer, at_once :: pos_integer, now :: integer) ::
-          shift
+  @spec shift(
+          position :: integer,
+          loops :: pos_integer,
+          at_once :: pos_integer,
+          now :: integer
+        ) :: shift
   def shift(position, loops, at_once, now) do
     groups = div(loops + at_once - 1, at_once)
     own_group = div(position, at_once)

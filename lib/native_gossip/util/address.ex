@@ -62,7 +62,8 @@ defmodule NativeGossip.Util.Address do
   Whether this is a list of interfaces that are all the loopback. Each is a name or an address, as
   in `multicast_if`.
 
-      iex> Enum.map([["lo", {127, 0, 0, 2}], ["lo", "eth0"], [], :all], &NativeGossip.Util.Address.only_loopback?/1)
+      iex> lists = [["lo", {127, 0, 0, 2}], ["lo", "eth0"], [], :all]
+      iex> Enum.map(lists, &NativeGossip.Util.Address.only_loopback?/1)
       [true, false, false, false]
   """
   @spec only_loopback?(interfaces :: term) :: boolean
