@@ -51,7 +51,7 @@ mod tests {
 
     use super::*;
 
-    /// The same, in the plainest way.
+    /// A naive recursive matcher, with which the test compares [`Glob::matches`].
     fn matches(pattern: &[char], text: &[char]) -> bool {
         match pattern {
             [] => text.is_empty(),

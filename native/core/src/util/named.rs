@@ -1,6 +1,6 @@
 //! Enums whose variants have names in Elixir.
 
-/// Defines an enum without fields.
+/// Defines an enum without fields, with `name()` and the list `ALL` of its variants.
 macro_rules! named {
     ($(#[$about:meta])* $enum:ident { $($(#[$doc:meta])* $variant:ident = $name:literal,)+ }) => {
         $(#[$about])*
@@ -21,7 +21,7 @@ macro_rules! named {
     };
 }
 
-/// Defines an enum whose variants may have fields.
+/// Defines an enum whose variants may have fields, with `name()` and the list `NAMES` of all names.
 macro_rules! named_with_fields {
     ($(#[$about:meta])* $enum:ident {
         $($(#[$doc:meta])*
