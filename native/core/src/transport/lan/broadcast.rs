@@ -11,7 +11,8 @@ use crate::{
 pub(super) struct Broadcast {
     target: SocketAddr,
     send_error: Option<SystemError>,
-    /// Our heartbeats since the last one that returned.
+    /// How many heartbeats we have sent since the last *echo*, which is one of our own heartbeats
+    /// arriving back at our socket.
     missed_echoes: u32,
     /// When another node was heard.
     heard_at: Option<Time>,
@@ -30,7 +31,7 @@ impl Broadcast {
         self.send_error = result.err();
     }
 
-    /// Our own heartbeat returned, or may have been dropped unread.
+    /// Call this when an echo has arrived, or may have been dropped unread.
     pub(super) fn reset_missed_echoes(&mut self) {
         self.missed_echoes = 0;
     }
@@ -40,9 +41,9 @@ impl Broadcast {
         self.heard_at = Some(now);
     }
 
-    /// We are deaf if our own heartbeats don't return and no other node is heard. The first isn't
-    /// enough, because the user may have chosen a target in another network, from which nothing
-    /// returns.
+    /// Decides whether we are *deaf*: our heartbeats have no echo, and no other node is heard
+    /// either. Missing echoes aren't enough, because the user may have chosen the broadcast address
+    /// of another network, and packets to that never arrive back here.
     pub(super) fn check_hearing(&mut self, now: Time, overdue: Duration) {
         let hears_others = self.heard_at.is_some_and(|at| now - at <= overdue);
         self.is_deaf = self.missed_echoes > MISSED_ECHOES && !hears_others;

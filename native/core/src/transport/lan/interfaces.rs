@@ -7,8 +7,8 @@ use crate::model::{
     ScannedAddress,
 };
 
-/// Former interfaces of the route that are remembered: a laptop has Ethernet, Wi-Fi, a dock and
-/// some VPNs.
+/// How many of the interfaces that have had the route to the group are remembered. This is enough
+/// for a laptop with Ethernet, Wi-Fi, a dock and some VPNs.
 const REMEMBERED: usize = 8;
 
 /// The interfaces to join on, the most important first, and a fault for each one that is missing.
@@ -28,12 +28,13 @@ struct Host<'a> {
     name_address: Option<IpAddr>,
 }
 
-/// Chooses interfaces. `routed` is the one to which the system routes the group, `name_address` the
-/// address in our name.
+/// Chooses the interfaces to join on. `routed` is the index of the one to which the system routes
+/// the group, and `name_address` is the address in our node's name.
 ///
-/// A VPN may take the route, but the other nodes are still on the local network. So a route into a
-/// point-to-point tunnel counts as no route. Other VPNs look like Ethernet, so the names in
-/// `remembered`, to which the route led before, stay chosen whenever they are up.
+/// A VPN may take over the route, although the other nodes are still on the local network. So a
+/// route into a point-to-point tunnel counts as no route. Other VPNs look like Ethernet and can't
+/// be recognised. For those, `remembered` keeps the names of the interfaces that had the route
+/// earlier, and these stay chosen whenever they are up.
 pub(super) fn choose(
     wanted: &InterfaceSelection,
     group: IpAddr,
@@ -59,8 +60,8 @@ fn remember(remembered: &mut Vec<String>, name: &str) {
     remembered.truncate(REMEMBERED);
 }
 
-/// Chooses interfaces if they can't be listed. The system finds them by their address or index, or
-/// picks one itself.
+/// Chooses interfaces when the system can't list them. An interface that the user listed is passed
+/// to the system by its address or index. If the user listed none, the system picks one.
 pub(super) fn choose_blindly(
     wanted: &InterfaceSelection,
     group: IpAddr,
@@ -80,7 +81,8 @@ pub(super) fn choose_blindly(
                     address: *address,
                 });
             }
-            // IPv6 only knows interfaces by their index.
+            // IPv6 can only join by an interface's index, which we can't find from its address
+            // without the list.
             InterfaceSelector::Address(_) => {}
             InterfaceSelector::Name(name) => {
                 if let Some(index) = network.interface_index(name) {
@@ -173,7 +175,8 @@ impl<'a> Host<'a> {
         chosen
     }
 
-    /// Every interface that is up; the loopback only if there is no other, and for IPv4.
+    /// Chooses every interface that is up. The loopback is only chosen if no other interface is up,
+    /// and never with IPv6.
     fn all(&self) -> Chosen {
         let group = self.group;
         let (loopback, mut interfaces): (Vec<_>, Vec<_>) = one_address_each(only_up(&self.found))
@@ -253,8 +256,9 @@ fn only_up<'a>(found: &[&'a ScannedAddress]) -> impl Iterator<Item = &'a Interfa
     found.iter().filter(|found| found.is_up).map(|found| &found.interface)
 }
 
-/// Picks one address of each interface. It prefers those that last, which are assigned addresses
-/// with IPv4 and the link-local one with IPv6. Otherwise it takes the first.
+/// Picks one address of each interface, preferably one that is unlikely to change. With IPv4, that
+/// is any but a link-local address. With IPv6, it is the link-local one. If there is no such
+/// address, the first one is used.
 fn one_address_each<'a>(
     found: impl Iterator<Item = &'a InterfaceAddress>,
 ) -> Vec<InterfaceAddress> {
@@ -273,7 +277,7 @@ fn one_address_each<'a>(
     interfaces
 }
 
-/// The interface of a label such as `eth0:1`.
+/// Strips the alias from a label: `eth0:1` becomes `eth0`.
 fn device(name: &str) -> &str {
     name.split(':').next().unwrap_or(name)
 }

@@ -2,9 +2,9 @@
 //!
 //! A membership can be lost in two ways, and rejoining repairs both:
 //!
-//! - The system forgets it. Each heartbeat that a member sends to the group *returns* to its own
-//!   socket, so we notice that ours don't: we are *deaf*.
-//! - A switch forgets it. Our own heartbeats still return, but the other hosts fall silent.
+//! - The system forgets it. Each heartbeat that a member sends to the group normally arrives back
+//!   at its own socket, as an *echo*. So we notice that our echoes stop: we are *deaf*.
+//! - A switch forgets it. Our echoes still arrive, but the other hosts fall silent.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -19,7 +19,7 @@ use crate::{
     util::{Backoff, Time},
 };
 
-/// We are deaf once this many heartbeats in a row haven't returned.
+/// We are deaf once this many heartbeats in a row have had no echo.
 pub(super) const MISSED_ECHOES: u32 = 3;
 
 /// Pauses between attempts to heal a membership, until its symptom is gone.
@@ -28,7 +28,7 @@ const REJOIN: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_sec
 /// Why a membership seems to be lost.
 #[derive(Clone, Copy)]
 pub(super) enum Symptom {
-    /// Our own heartbeats don't return.
+    /// Our heartbeats have no echo.
     Deaf,
     /// Connected peers aren't heard.
     PeersSilent,
@@ -40,14 +40,15 @@ pub(super) struct Membership {
     joined_at: Option<Time>,
     join_error: Option<JoinError>,
     send_error: Option<SystemError>,
-    /// Our heartbeats since the last one that returned.
+    /// How many heartbeats we have sent since the last echo.
     missed_echoes: u32,
     is_deaf: bool,
     echoed_at: Option<Time>,
     /// When a node of another host was heard.
     heard_at: Option<Time>,
-    /// A peer that was heard here, preferably an expected one. While it is expected, silence here
-    /// means a fault rather than an empty network.
+    /// A peer that was heard on this interface, preferably an *expected* one: one that is connected
+    /// and hasn't said goodbye. As long as it is expected, its heartbeats should arrive, so silence
+    /// here means a fault rather than an empty network.
     witness: Option<NodeName>,
     rejoin: Backoff,
 }
@@ -81,9 +82,9 @@ impl Membership {
         self.is_joined() && self.send_error.is_none() && !self.is_deaf
     }
 
-    /// Whether a packet that came by the interface with this index may have come by this
-    /// membership. The index is `None` if it is unknown, and ours is 0 if the system chose the
-    /// interface.
+    /// Whether a packet that arrived on the interface with this index may be due to this
+    /// membership. If in doubt, it may: `index` is `None` if the packet's interface is unknown, and
+    /// our own index is 0 if we let the system choose the interface.
     pub(super) fn may_receive_on(&self, index: Option<u32>) -> bool {
         let ours = self.interface.index;
         self.is_joined() && (ours == 0 || index.is_none_or(|index| index == ours))
@@ -93,12 +94,13 @@ impl Membership {
         self.heard_at.is_some_and(|at| now - at <= within)
     }
 
-    /// Whether our last heartbeat is the first in a row that hasn't returned.
+    /// Whether exactly one heartbeat, our last, has had no echo.
     pub(super) fn has_missed_one(&self) -> bool {
         self.missed_echoes == 1
     }
 
-    /// Why it isn't joined, if the system allows no more memberships.
+    /// Returns the error of the last join, if that failed because the system allows no more
+    /// memberships.
     pub(super) fn limit_error(&self) -> Option<&SystemError> {
         if let Some(JoinError::Limit(error)) = &self.join_error { Some(error) } else { None }
     }
@@ -115,7 +117,7 @@ impl Membership {
         }
     }
 
-    /// Returns an event if it was joined.
+    /// Leaves the group. Returns an event if we were a member.
     pub(super) fn leave(&mut self, network: &mut impl Network) -> Option<Event> {
         self.joined_at.take()?;
         network.leave(self.group, &self.interface);
@@ -129,7 +131,7 @@ impl Membership {
         self.send_error = result.err();
     }
 
-    /// Our own heartbeat returned.
+    /// Notes an echo: our own heartbeat has arrived back on this interface.
     pub(super) fn echoed(&mut self, now: Time) {
         if self.is_deaf {
             self.rejoin = REJOIN;
@@ -139,7 +141,7 @@ impl Membership {
         self.echoed_at = Some(now);
     }
 
-    /// Our heartbeats may have returned, and been dropped unread.
+    /// Call this when packets were dropped unread, because our echoes may have been among them.
     pub(super) fn reset_missed_echoes(&mut self) {
         self.missed_echoes = 0;
     }
@@ -147,8 +149,9 @@ impl Membership {
     /// A node of another host was heard.
     pub(super) fn heard(&mut self, now: Time, node: &NodeName, is_expected: bool) {
         self.heard_at = Some(now);
-        // A firewall may admit other hosts but not our own packets. Rejoining doesn't cure that,
-        // so while we are deaf, only our own heartbeat resets the pauses.
+        // A firewall may let in the packets of other hosts, but not our own. Rejoining doesn't cure
+        // that, so the pauses between rejoins should keep growing. While we are deaf, only an echo
+        // resets them.
         if !self.is_deaf {
             self.rejoin = REJOIN;
         }
@@ -169,7 +172,8 @@ impl Membership {
         if !self.rejoin.is_due(now) {
             return None;
         }
-        // The last heartbeat may still be on its way, so it takes one more than the limit.
+        // The echo of the last heartbeat may still be on its way, so that heartbeat doesn't count
+        // as missed yet.
         if self.missed_echoes > MISSED_ECHOES {
             return Some(Symptom::Deaf);
         }

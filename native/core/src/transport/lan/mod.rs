@@ -45,28 +45,30 @@ enum Group {
     Broadcast(Broadcast),
 }
 
-/// Whether the broadcast fallback excuses the faults of multicast.
+/// Whether to take the broadcast fallback into account when listing the faults of multicast.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fallback {
-    /// It reaches the peers, so the faults of single interfaces aren't worth a log line.
+    /// The fallback reaches the peers, so the faults of single interfaces are left out, unless
+    /// `warn_interfaces` is set.
     HidesFaults,
     /// The faults count as if there were no fallback.
     Ignored,
 }
 
-/// What the transport has yet to take.
+/// The events and requests that the transport hasn't collected yet.
 #[derive(Default)]
 struct Outbox {
     events: Vec<Event>,
-    /// Others may not know that we are here, or we need heartbeats to test whether our own return.
+    /// Asks for a *burst*: several heartbeats in quick succession. Either other nodes may not know
+    /// that we are here, or we want to test whether our own heartbeats arrive back at our socket.
     wants_burst: bool,
 }
 
 pub(super) struct Lan {
     group: Group,
-    /// Where heartbeats go, if the route there matters.
+    /// The address whose route each scan looks up. `None` if the route isn't needed.
     route_to: Option<SocketAddrV4>,
-    /// Whether the system delivers what is sent to the target to our socket.
+    /// Whether the system delivers packets that are sent to the group to our socket.
     hears: bool,
     /// The address in this node's name.
     name_address: Option<IpAddr>,
@@ -86,7 +88,8 @@ impl Lan {
         } else {
             Group::Multicast(Multicast::new(config, hears))
         };
-        // With IPv6, every interface has a route to the group. The loopback needs none, and on
+        // The route is only looked up for IPv4, because with IPv6, every interface has a route to
+        // the group. It is also skipped if only the loopback is used. That needs no route, and on
         // macOS the lookup would make the system ask the user for access to the local network.
         let route_to = match config.target() {
             SocketAddr::V4(target) if !config.is_on_loopback() => Some(target),
@@ -168,8 +171,8 @@ impl Lan {
         self.scan_at = self.scan_at.min(at);
     }
 
-    /// Checks whether our own heartbeats return and expected peers are heard. If not, rejoins or
-    /// notes a fault.
+    /// Checks that our own heartbeats arrive back at our socket, and that connected peers are still
+    /// heard. If not, rejoins the group or notes a fault.
     pub(super) fn heal(
         &mut self,
         now: Time,
@@ -212,7 +215,7 @@ impl Lan {
         }
     }
 
-    /// Our own heartbeat returned.
+    /// Notes an *echo*: our own heartbeat has arrived back at our socket.
     pub(super) fn echoed(&mut self, now: Time, meta: &RecvMeta, channel: Channel) {
         match &mut self.group {
             Group::Multicast(multicast) if channel == Channel::Group => {
@@ -300,9 +303,9 @@ impl Lan {
         joined.map(Membership::interface)
     }
 
-    /// Where to send the fallback: the broadcast address of each chosen interface on which no other
-    /// host's multicast is heard. While a peer is missed, all chosen interfaces get it, since a
-    /// switch on the way may only pass broadcast.
+    /// Returns the addresses for the fallback: the broadcast address of each chosen interface on
+    /// which we hear no other host's multicast. While a peer is lost or overdue, all chosen
+    /// interfaces are included, because a switch between us and that peer may only pass broadcasts.
     pub(super) fn fallbacks(&self, now: Time, context: SendContext) -> Vec<IpAddr> {
         let overdue = context.silence.overdue;
         self.memberships()
@@ -318,8 +321,8 @@ impl Lan {
         self.memberships().iter().any(is_near)
     }
 
-    /// The chosen interfaces, and those that are missing. `falls_back_to` says whether a broadcast
-    /// address is in use.
+    /// Returns the status of each chosen interface, and of each configured one that is missing.
+    /// `falls_back_to` says whether the fallback is sending to a broadcast address.
     pub(super) fn status(
         &self,
         now: Time,

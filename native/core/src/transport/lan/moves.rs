@@ -14,7 +14,8 @@ use crate::{
 /// A DHCP client that restarts has its address back within this time.
 const SHORT_LOSS: Duration = Duration::from_secs(10);
 
-/// After this time, a lost address has no connections left. If it comes back, it is a new one.
+/// After this time, the connections of a lost address have all ended, so the address is forgotten.
+/// If it comes back later, it counts as a new one.
 const FORGOTTEN: Duration = Duration::from_secs(600);
 
 struct Known {
@@ -75,7 +76,7 @@ impl Moves {
         replaced
     }
 
-    /// Whether a loss may still turn out to be short.
+    /// Whether an address was lost so recently that it may still come back within [`SHORT_LOSS`].
     pub(super) fn is_undecided(&self, now: Time) -> bool {
         self.0.iter().any(|known| known.lost_at.is_some_and(|at| now - at < SHORT_LOSS))
     }
@@ -101,8 +102,9 @@ impl Known {
         let has_lasted = now - lost_at >= SHORT_LOSS;
         let is_same_interface = self.interface.name == old.interface.name;
         if self.since >= lost_at {
-            // An address in another network and on another interface may be that of a bridge, which
-            // has nothing to do with the loss.
+            // This address appeared after the loss. If it is on another interface and in another
+            // subnet, it may belong to an unrelated bridge, so it only counts once the loss has
+            // lasted.
             return is_same_interface || self.is_in_subnet_of(old) || has_lasted;
         }
         // This address was there before the loss, so it may be a floating address rather than a

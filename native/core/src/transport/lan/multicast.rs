@@ -30,7 +30,7 @@ pub(super) struct Multicast {
     is_lenient: bool,
     /// Whether the system delivers packets of joined groups to our socket.
     hears: bool,
-    /// The most important first.
+    /// One membership for each chosen interface, the most important first.
     memberships: Vec<Membership>,
     /// The names of the interfaces that have had the route to the group.
     remembered: Vec<String>,
@@ -80,8 +80,8 @@ impl Multicast {
         chosen.interfaces
     }
 
-    /// Replaces [`choose`](Self::choose) after a scan that failed. If an `earlier` scan worked, its
-    /// choice is kept.
+    /// Returns the interfaces to join on when the scan has failed, so that [`choose`](Self::choose)
+    /// can't be used. If an `earlier` scan worked, the interfaces that were chosen then are kept.
     pub(super) fn guess(
         &mut self,
         fault: Fault,
@@ -138,8 +138,8 @@ impl Multicast {
         }
     }
 
-    /// Rejoins where our own heartbeats don't return, or expected peers are `overdue`. Returns
-    /// whether a join failed.
+    /// Rejoins on each interface where our own heartbeats don't arrive back, or where connected
+    /// peers haven't been heard for `overdue`. Returns whether a join failed.
     pub(super) fn heal(
         &mut self,
         now: Time,
@@ -155,7 +155,7 @@ impl Multicast {
                 continue;
             };
             match symptom {
-                // A burst shows quickly whether our heartbeats return after the rejoin.
+                // A burst of heartbeats shows quickly whether they arrive back after the rejoin.
                 Symptom::Deaf => outbox.wants_burst = true,
                 Symptom::PeersSilent => {
                     let interface = membership.interface().clone();
@@ -175,16 +175,16 @@ impl Multicast {
         let Some(membership) = self.memberships.iter_mut().find(|it| it.interface() == by) else {
             return;
         };
-        // This is asked before the present heartbeat is counted, so it is about the previous one.
-        // If that didn't return, a burst shows within a second whether we are deaf, instead of
-        // after several gaps.
+        // The present heartbeat isn't counted yet, so this checks the previous one. If that didn't
+        // arrive back at our socket, the membership may be lost. A burst of heartbeats settles that
+        // within a second, whereas the regular ones would take several gaps.
         if result.is_ok() && self.hears && membership.has_missed_one() {
             outbox.wants_burst = true;
         }
         membership.sent(result);
     }
 
-    /// Our own heartbeat returned.
+    /// Notes an *echo*: our own heartbeat has arrived back at our socket.
     pub(super) fn echoed(&mut self, now: Time, meta: &RecvMeta, scan: &Scan) {
         for membership in self.received_by(meta, scan) {
             membership.echoed(now);
@@ -242,8 +242,9 @@ impl Multicast {
         faults
     }
 
-    /// The chosen interfaces, and those that are missing. `fallback_on` returns the broadcast
-    /// address that is in use.
+    /// Returns the status of each chosen interface, and of each configured one that is missing.
+    /// `fallback_on` returns the broadcast address that the fallback is using on an interface, if
+    /// any.
     pub(super) fn status(
         &self,
         now: Time,

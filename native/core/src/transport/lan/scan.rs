@@ -22,8 +22,8 @@ struct Subnet {
 }
 
 impl Scan {
-    /// Looks again. If that fails, the earlier result stays. The route is only looked up if there
-    /// is a `target`.
+    /// Scans the interfaces again. If that fails, the earlier result is kept. The route is only
+    /// looked up if there is a `target`.
     pub(super) fn refresh(
         &mut self,
         network: &mut impl Network,

@@ -5,7 +5,7 @@ use crate::{
     model::{InterfaceSelection, InterfaceSelector},
 };
 
-/// A LAN, and what it acts with.
+/// The `Lan` under test, with a fake network and the alerts that filter its events.
 struct Host {
     lan: Lan,
     network: FakeNetwork,
@@ -39,7 +39,8 @@ impl Host {
         Self { lan, network: FakeNetwork::default(), alerts: Alerts::new(1) }
     }
 
-    /// Scans at this second, and returns what that calls.
+    /// Gives the host these interfaces, lets it scan at second `s`, and returns its calls to the
+    /// network.
     fn scan(
         &mut self,
         s: u64,

@@ -1,7 +1,8 @@
-//! Which seeds answer. A firewall that drops packets sends no error, so silence is all that there
-//! is to see.
+//! Tracks which seeds answer. A firewall that drops our packets causes no error, so the only sign
+//! of it is that the seed stays silent.
 //!
-//! A spare seed may be off, so silence is only a fault on a node that has no peer.
+//! A spare seed may be switched off on purpose, so silence is only a fault on a node that has no
+//! peer.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -17,7 +18,8 @@ const NAMED_IN_FAULT: usize = 6;
 /// What has come back from one seed.
 #[derive(Default)]
 pub(super) struct Answer {
-    /// When the first heartbeat was sent that no packet has followed.
+    /// When we sent the oldest heartbeat that is still unanswered. Any packet from the seed counts
+    /// as an answer.
     awaited_since: Option<Time>,
     /// Any packet has ever come back.
     has_come: bool,
@@ -31,7 +33,8 @@ pub(super) struct Answer {
 #[derive(Default)]
 pub(super) struct Alarm {
     alone_since: Option<Time>,
-    /// Our own heartbeat has come back from an address that is no seed.
+    /// One of our own heartbeats has arrived back from an address that isn't a seed. So one of the
+    /// seeds leads to this node through NAT.
     is_echo_by_nat: bool,
     /// The fault that was raised, and not cleared yet.
     fault: Option<Fault>,
@@ -42,14 +45,15 @@ impl Answer {
         self.awaited_since.get_or_insert(now);
     }
 
-    /// A packet came back. Even one that is refused has a finding that says more than silence.
+    /// Notes that a packet came from the seed. A refused packet counts too: the refusal is reported
+    /// with its cause, which helps the user more than a report of silence would.
     pub(super) fn came(&mut self) {
         self.awaited_since = None;
         self.has_come = true;
     }
 
-    /// A seed that has answered before may just be between two heartbeats, so it always gets the
-    /// full time.
+    /// Whether the seed has left us without an answer for `grace`. A seed that has answered before
+    /// may just be between two heartbeats, so it always gets the full [`FAULT_AFTER`].
     fn is_overdue(&self, now: Time, grace: Duration) -> bool {
         let grace = if self.has_come { FAULT_AFTER } else { grace };
         self.awaited_since.is_some_and(|since| now >= since + grace)
@@ -57,7 +61,8 @@ impl Answer {
 }
 
 impl Seeds {
-    /// A packet came from this host, but no heartbeat of a peer.
+    /// Notes a packet from this host that isn't an accepted heartbeat of a peer: it was refused, or
+    /// it is our own.
     pub(in crate::transport) fn answered(&mut self, host: IpAddr) {
         for seed in self.seeds.iter_mut().filter(|seed| seed.address.ip() == host) {
             seed.answer.came();
@@ -123,12 +128,14 @@ impl Seeds {
             seed.answer.is_overdue(now, grace)
                 && !is_ours(seed.address.ip())
                 && with_own_fault.iter().all(|failing| failing.address != seed.address)
-                // DNS lists a pod for a while after it has left.
+                // DNS still lists a pod for a while after it has shut down. So ignore a seed that
+                // said goodbye, if its host name has other addresses.
                 && !(seed.answer.has_left && self.shares_its_name(*index))
         };
         let silent: Vec<_> = self.seeds.iter().enumerate().filter(is_silent).collect();
 
-        // Behind NAT, one of the seeds is this node, and we can't tell which.
+        // If our own heartbeat came back through NAT, one of the seeds is this node, and we can't
+        // tell which. That seed looks silent, so it takes a second one to raise the fault.
         let is_among_them =
             self.alarm.is_echo_by_nat && !self.seeds.iter().any(|seed| is_ours(seed.address.ip()));
         (silent.len() > usize::from(is_among_them)).then(|| Fault::SeedsSilent {
