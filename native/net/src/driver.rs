@@ -1,4 +1,7 @@
 //! The loop: it receives, lets the node act, and sleeps until the next packet or deadline.
+//!
+//! Each pass through the loop is an *iteration*. A *slice* is one call of [`Driver::serve`], which
+//! runs iterations until its time is up and then returns the events.
 
 use std::{io, sync::LazyLock, thread, time::Duration};
 
@@ -16,23 +19,28 @@ use crate::{
     system_network::SystemNetwork,
 };
 
-/// The least time between going to sleep and reading packets. Waking up costs more than reading a
-/// packet, so those that arrive close together are read together. The smallest buffer that Linux
-/// gives a socket holds 100 packets. Waiting 10 ms saves no CPU: a wake-up by a timer costs two to
-/// four times as much as one by a packet.
+/// After the loop goes to sleep, it waits at least this long before it reads packets again. Waking
+/// up costs more than reading a packet, so this lets it read packets that arrive close together in
+/// one go.
+///
+/// Packets queue up meanwhile, and the smallest buffer that Linux gives a socket holds 100 of them.
+/// Waiting as long as 10 ms would save no CPU, because a wake-up by a timer costs two to four times
+/// as much as one by a packet.
 const COALESCING_TIME: Duration = Duration::from_micros(250);
 
-/// A slice with events lasts this long, so that events that happen together are reported together:
-/// ending a slice and starting the next one costs more than connecting to a peer. It also lets a
-/// node that starts connect before it logs, which may have to load a dozen modules.
+/// Events end a slice early, but not before it has lasted this long. That way, events that happen
+/// together are reported together, which matters because ending a slice and starting the next one
+/// costs more than connecting to a peer. The delay also lets a starting node connect before it
+/// logs, since logging may have to load a dozen modules.
 const EVENT_DELAY: Duration = Duration::from_millis(50);
 
-/// Each such slice ends with a review of all peers, and many peers cause many events. So it lasts
-/// at least this long for each one, up to [`REVIEW_INTERVAL`].
+/// In a large cluster, the delay grows to this much per peer, up to [`REVIEW_INTERVAL`]. Many peers
+/// cause many events, and each slice with events ends with a review that visits all peers.
 const EVENT_DELAY_PER_PEER: Duration = Duration::from_millis(10);
 
-/// A review visits every peer, and each question ends a slice. So it is this rare, unless there are
-/// events.
+/// The least time between two calls of [`Driver::review_peers`] that do any work, unless there are
+/// events. A review visits every peer, so it shouldn't run after every slice: each query from
+/// Elixir ends one.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Identifies this process, so that its nodes recognise each other's heartbeats.
@@ -55,8 +63,9 @@ pub struct Driver {
     clock: Clock,
     handle: Handle,
     commands: crossbeam_channel::Receiver<Command>,
-    /// These take effect after the packets that came before them: a goodbye precedes the end of its
-    /// connection.
+    /// Reports about connections, held back until the packets that arrived before them have been
+    /// read. A peer says goodbye before its connection ends, and the node must see the two in that
+    /// order.
     reports: Vec<(NodeName, Report)>,
     review_due: Time,
     /// When the next iteration should begin at the latest.
@@ -93,11 +102,12 @@ impl Driver {
         self.node.set_dynamic(is_dynamic);
     }
 
-    /// Works for `slice`, or less if there are events, which it returns.
+    /// Runs the loop for the duration `slice`, and returns the events. It returns earlier if there
+    /// are any.
     ///
-    /// `identity` is the present name of the node, `None` if it isn't alive. With `debug`, each
-    /// heartbeat is an event. `announce` gets each node that should be connected to, and whose
-    /// outcome should be [reported](Command::Report).
+    /// `identity` is the present name of the node, or `None` if it isn't distributed. With `debug`,
+    /// each heartbeat is an event. `announce` is called with each node that the caller should
+    /// connect to. The caller should then [report](Command::Report) the outcome.
     ///
     /// # Errors
     /// The system can't wait for packets.
@@ -113,8 +123,8 @@ impl Driver {
         let mut headers = Headers::new();
         self.node.set_identity(self.clock.now(), identity);
         self.node.set_debug(debug);
-        // Only the poller reports interface changes, and a slice that ends after one iteration
-        // never sleeps in it.
+        // We only learn of interface changes by waiting in the poller. A slice that ends after one
+        // iteration never gets to sleep there, so poll once up front.
         self.network.wait(Duration::ZERO)?;
         while !self.handle.is_stopped() {
             let now = self.clock.now();
@@ -180,8 +190,9 @@ impl Driver {
         self.node.woke_late(now.time - self.iteration_due);
         self.node.advance(now, &mut self.network);
         let mut backlog = self.receive(now, headers);
-        // A goodbye may wait behind this batch. `now` stands still here, so under a flood, the
-        // receive limit ends the loop after the packets that it allows in 10 ms.
+        // Before applying reports, read all waiting packets, because a peer's goodbye may be among
+        // them. A flood can't keep us here: `now` doesn't advance, so the receive limit ends this
+        // loop after the packets that it allows in 10 ms.
         while backlog == Backlog::More && !self.reports.is_empty() {
             backlog = self.receive(now, headers);
         }
@@ -225,10 +236,10 @@ impl Driver {
     fn sleep(&mut self, backlog: Backlog, deadline: Time) -> io::Result<()> {
         let (at_least, at_most) = match backlog {
             Backlog::None => (deadline.min(self.clock.time() + COALESCING_TIME), deadline),
-            // This only looks for interface changes.
+            // More packets are waiting, so don't sleep. Only poll for interface changes.
             Backlog::More => (Time::ZERO, Time::ZERO),
-            // Packets may not end a pause, which is so short that commands can wait for its end,
-            // too.
+            // The receive limit is reached, so arriving packets must not wake us. Commands then
+            // can't either, but the pause is so short that they can wait.
             Backlog::Paused => (deadline, deadline),
         };
         self.network.wait(self.clock.until(at_most))?;
@@ -236,7 +247,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Counts the readiness, and withdraws the places of peers that have fallen silent.
+    /// Updates what other threads can read about the peers: it recounts how they sign their
+    /// heartbeats, and withdraws the addresses of those that have fallen silent.
     fn review_peers(&mut self) {
         let now = self.clock.now();
         if self.node.has_events() || now.time >= self.review_due {

@@ -32,9 +32,10 @@ fn is_up(status: &IfOperStatus, is_windows: bool) -> bool {
     }
 }
 
-/// Wintun, the adapter of WireGuard and Tailscale on Windows, has the interface type 53, which
-/// if-addrs neither reports nor counts as point-to-point. Unlike a LAN adapter, it has no hardware
-/// address.
+/// Whether an interface is a tunnel. Wintun, the adapter of WireGuard and Tailscale on Windows,
+/// needs a rule of its own: it has the interface type 53, which if-addrs neither reports nor counts
+/// as point-to-point. We recognise it by its missing hardware address, which a LAN adapter would
+/// have.
 fn is_tunnel(is_point_to_point: bool, has_hardware_address: bool, is_windows: bool) -> bool {
     is_point_to_point || is_windows && !has_hardware_address
 }
@@ -50,8 +51,9 @@ pub(crate) fn source_for(target: SocketAddr) -> io::Result<Option<IpAddr>> {
     Ok(source.ok().map(|source| source.ip()))
 }
 
-/// A link-local IPv6 group can only be bound on one interface. This takes the first one that leads
-/// to other hosts.
+/// Adds a zone (an interface index) to an IPv6 group, because a socket can only be bound to a
+/// link-local group on one interface. This picks the first interface that is up, has an IPv6
+/// address, and isn't the loopback.
 pub(crate) fn with_zone(mut group: SocketAddr) -> SocketAddr {
     if let SocketAddr::V6(group) = &mut group {
         let usable = |found: &ScannedAddress| {
@@ -65,7 +67,8 @@ pub(crate) fn with_zone(mut group: SocketAddr) -> SocketAddr {
     group
 }
 
-/// Guesses the interface of a route from its source address, which the loopback may have as well.
+/// Guesses the interface to which `target` is routed, by finding the one that has the route's
+/// source address. The loopback may have that address as well, so the last match is used.
 pub(crate) fn route_by_source(target: SocketAddr) -> io::Result<Option<u32>> {
     let source = source_for(target)?;
     let owner = list()?.into_iter().rfind(|found| Some(found.interface.address) == source);

@@ -1,4 +1,6 @@
-//! A copy of where the peers are. A dial reads it at once, even while the loop gets no thread.
+//! A copy of each peer's *place*: the addresses and the port at which it can be dialled. A process
+//! that dials a peer reads this copy, so it gets an answer at once, even while no thread is running
+//! the driver.
 
 use std::{
     collections::BTreeMap,
@@ -14,13 +16,13 @@ use crate::handle::lock;
 
 #[derive(Default)]
 pub struct Places {
-    /// Only has peers that the node has, so `max_peers` bounds it.
+    /// Only holds peers that are in the node's own table, so it is bounded by `max_peers`.
     table: Mutex<BTreeMap<NodeName, Place>>,
     is_waiting: AtomicBool,
 }
 
 impl Places {
-    /// `None` unless this peer is heard.
+    /// Returns where this peer can be dialled. `None` unless it was heard lately.
     pub fn get(&self, name: &str) -> Option<Place> {
         lock(&self.table).get(name).cloned()
     }
@@ -33,7 +35,7 @@ impl Places {
         }
     }
 
-    /// Whether this node stays out until an older one with its name is gone.
+    /// Whether this node holds off connecting to peers until an older node with its name is gone.
     pub fn is_waiting(&self) -> bool {
         self.is_waiting.load(Ordering::Relaxed)
     }

@@ -1,7 +1,7 @@
 //! Sleeping until there are packets, interface changes or commands.
 //!
-//! By mio, as `polling` registers sockets by an unsafe function, and this workspace forbids unsafe
-//! code.
+//! This uses mio rather than the `polling` crate, which needs an unsafe function to register a
+//! socket. This workspace forbids unsafe code.
 
 use std::{
     io,
@@ -12,15 +12,16 @@ use std::{
 use mio::{Events, Interest, Poll, Token, Waker, event::Source};
 
 pub(crate) const SOCKET: Token = Token(0);
-/// What reports interface changes.
+/// The token of the socket that reports interface changes.
 pub(crate) const INTERFACES: Token = Token(1);
 const COMMAND: Token = Token(2);
 
 pub(crate) struct Poller {
     poll: Poll,
     events: Events,
-    /// Owned here, so that its descriptor closes with the loop, not when the BEAM collects the last
-    /// reference to that.
+    /// The poller holds the only lasting reference, so the waker's descriptor closes together with
+    /// the loop. If handles owned it, it would stay open until the BEAM had garbage collected the
+    /// last of them.
     waker: Arc<Waker>,
 }
 
@@ -36,7 +37,8 @@ impl Poller {
         Arc::downgrade(&self.waker)
     }
 
-    /// From now on, `source` ends the sleep. Closing it is enough to forget it.
+    /// Registers `source`, so that the sleep ends when it becomes readable. There is no need to
+    /// deregister it: closing it is enough.
     pub(crate) fn watch(&self, source: &mut impl Source, token: Token) -> io::Result<()> {
         self.poll.registry().register(source, token, Interest::READABLE)
     }

@@ -12,12 +12,13 @@ use native_gossip_core::{NetworkConfig, event::SocketStep};
 
 use crate::sys;
 
-/// Room for heartbeats that arrive between two slices. With the 8 KiB of `gen_udp`, half of 100,000
-/// a second in bursts of 64 are lost.
+/// The receive buffer holds the heartbeats that arrive between two calls of `Driver::serve`. The 8
+/// KiB that `gen_udp` uses are too small: at 100,000 heartbeats per second, in bursts of 64, half
+/// of them are lost.
 const RECEIVE_BUFFER: usize = 1 << 20;
 
-/// Packets to hosts that don't answer ARP wait in it for 3 s. Linux grants 213 KB, and counts each
-/// packet twice.
+/// The send buffer must be large, because a packet to a host that doesn't answer ARP stays in it
+/// for 3 s. Linux only grants 213 KB of this request, and counts each packet twice.
 const SEND_BUFFER: usize = 1 << 18;
 
 /// Opens the socket that receives, which has joined no group yet.
@@ -35,8 +36,9 @@ pub(crate) fn open(
     Ok(UdpSocket::from_std(socket.into()))
 }
 
-/// Opens the socket that calls seeds and subnets. The system chooses its port: with that of the
-/// other socket, it could take packets away from it.
+/// Opens the second socket, which sends *calls*: heartbeats to seeds and subnets that ask for a
+/// reply. The system chooses its port. If it shared the port of the main socket, it could receive
+/// packets that are meant for that one.
 pub(crate) fn open_for_calls(config: &NetworkConfig) -> io::Result<std::net::UdpSocket> {
     let address = SocketAddr::new(config.if_addr, 0);
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
@@ -45,7 +47,8 @@ pub(crate) fn open_for_calls(config: &NetworkConfig) -> io::Result<std::net::Udp
     let _ = socket.set_broadcast(true);
     let _ = socket.set_send_buffer_size(SEND_BUFFER);
     sys::prepare_for_calls(&socket, config.multicast_addr);
-    // The other socket may be bound to a group, which is no address to send from.
+    // `if_addr` may be a multicast group. The main socket can be bound to that, but it can't be the
+    // source of a packet.
     if !config.if_addr.is_multicast() {
         socket.bind(&address.into())?;
     }
@@ -64,15 +67,15 @@ fn share_port(socket: &Socket) -> Result<(), (SocketStep, io::Error)> {
     Ok(())
 }
 
-/// Sets options without which heartbeats still arrive. Some kernels and sandboxes don't know all of
-/// them.
+/// Sets the options that aren't essential: heartbeats still arrive without them. Errors are
+/// ignored, because some kernels and sandboxes don't support all of them.
 fn set_extras(socket: &Socket, config: &NetworkConfig) {
     let ttl = config.multicast_ttl.into();
     let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER);
     let _ = socket.set_send_buffer_size(SEND_BUFFER);
     sys::prepare(socket, config.multicast_addr);
-    // Without joining, the stock strategy still hears groups that the host is in, such as
-    // 224.0.0.1.
+    // With `broadcast_only`, no group is joined. libcluster's own strategy then still receives the
+    // groups that the host is a member of, such as 224.0.0.1, so we do the same.
     #[cfg(target_os = "linux")]
     let _ = config.broadcast_only.then(|| socket.set_multicast_all_v4(true));
     // Multicast packets loop back, so that nodes on the same host hear each other, and each node

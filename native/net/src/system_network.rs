@@ -1,4 +1,4 @@
-//! The trait [`Network`] by system calls.
+//! Implements the trait [`Network`] with system calls.
 
 use std::{
     io::{self, ErrorKind},
@@ -23,10 +23,10 @@ pub(crate) struct SystemNetwork {
     config: NetworkConfig,
     poller: Poller,
     socket: Option<UdpSocket>,
-    /// Opened for the first call.
+    /// The socket for [`Network::send_call`], which opens it on first use.
     call_socket: Option<std::net::UdpSocket>,
-    /// Closed by the first change that it reports, and opened again by the next scan. So however
-    /// many changes there are until then, they end one sleep.
+    /// The socket that reports interface changes. It is closed as soon as it reports one, and the
+    /// next scan opens a new one. So a series of changes only wakes the loop once.
     interface_monitor: Option<InterfaceMonitor>,
     have_interfaces_changed: bool,
 }
@@ -93,10 +93,12 @@ impl Network for SystemNetwork {
         self.open_at(self.config.bind_address())
     }
 
-    /// A socket that is bound to the group or the broadcast address only gets what is sent there.
-    /// Where that can't be done, it takes another port, and hears nothing.
+    /// Binds the socket to the group or the broadcast address, so that it only gets what is sent
+    /// there, and no unicast. If the system doesn't allow that, the socket is bound to a random
+    /// port instead, where it hears nothing.
     fn open_aside(&mut self) -> Result<(), (SocketStep, SystemError)> {
-        // This reports a wrong `if_addr` or a port that is taken, as a node would.
+        // Open the socket normally first, so that a wrong `if_addr` or a port that is taken causes
+        // the same error as on any other node.
         self.open()?;
         let target = interfaces::with_zone(self.config.target());
         self.open_at(target).or_else(|_| self.open_at(SocketAddr::new(self.config.if_addr, 0)))
@@ -172,7 +174,8 @@ impl Network for SystemNetwork {
             Some(socket) => socket,
             none => none.insert(socket::open_for_calls(&self.config).map_err(system_error)?),
         };
-        // An ICMP error about a packet to any seed makes the next call fail, once.
+        // After an ICMP error about an earlier packet to any seed, the next send on this socket
+        // fails once. So try a second time.
         let sent = socket.send_to(packet, target).or_else(|_| socket.send_to(packet, target));
         sent.map(drop).map_err(system_error)
     }

@@ -14,7 +14,8 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(20);
 /// Above the ports of the Elixir tests, and below those that the system chooses from.
 const PORTS: Range<u16> = 30_000..32_000;
 
-/// A UDP port that no other test gets, in any process. The TCP port of the same number is its lock.
+/// Returns a UDP port that no other test gets, even in another process. To reserve it, this listens
+/// on the TCP port of the same number until the process exits.
 pub(crate) fn free_port() -> u16 {
     let reserve = |port| {
         let lock = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?;

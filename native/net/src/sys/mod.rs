@@ -30,11 +30,12 @@ pub(crate) use system::{
     next_error, prepare, prepare_for_calls, route, send_by,
 };
 
-/// One more byte than the longest valid datagram, to recognize longer ones.
+/// The size of the buffer for one datagram. It has one byte more than the longest valid datagram,
+/// so that longer ones can be recognized.
 const BUFFER: usize = MAX_DATAGRAM + 1;
 
-/// Whether a socket that is bound to this address receives what is sent to groups. Only on Windows
-/// it does if the address is that of an interface.
+/// Whether a socket that is bound to this address receives multicast packets. A socket that is
+/// bound to the address of an interface only does on Windows.
 pub(crate) fn hears_groups(bound: IpAddr) -> bool {
     cfg!(windows) || bound.is_unspecified() || bound.is_multicast()
 }
@@ -50,8 +51,9 @@ pub(crate) fn join(
         IpAddr::V6(group) => options.join_multicast_v6(&group, interface.index),
     };
     match join() {
-        // A membership from before the interface changed may be dead. If it can't be left, it has
-        // to do.
+        // The socket is already a member, but that membership may date from before the interface
+        // changed, and no longer work. So leave and join again. If leaving fails, keep the old
+        // membership.
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
             leave(socket, group, interface).map_or(Ok(()), |()| join())
         }
@@ -86,7 +88,7 @@ mod tests {
         test_support::{flush_loopback, free_port},
     };
 
-    /// As many as Linux receives by one call.
+    /// The most datagrams that the Linux receiver reads in one system call.
     const MANY: usize = 64;
     const LOCAL: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
@@ -151,8 +153,8 @@ mod tests {
         }
     }
 
-    /// A membership for another source stands in for one that the system still lists, but no longer
-    /// serves.
+    /// The test needs a membership that the system still lists, but that delivers nothing. It
+    /// simulates one by joining for another source address only.
     #[cfg(target_os = "linux")]
     #[test]
     fn joining_replaces_a_membership_that_was_left_behind() {

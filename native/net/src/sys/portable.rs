@@ -55,10 +55,12 @@ pub(super) fn leave_v4(
     socket.leave_multicast_v4(group, &leave_by(interface, cfg!(windows))?)
 }
 
-/// How to name an interface whose address may have changed since the join.
+/// Returns the address that identifies an interface when leaving a group. The interface may have
+/// lost the address with which we joined.
 ///
-/// Windows reads 0.x.x.x as an index. Given an address that is gone, macOS and FreeBSD would drop
-/// the socket's first membership in the group, on whichever interface that is.
+/// Windows reads an address of the form 0.x.x.x as an interface index, so we pass the index there.
+/// Elsewhere, this returns an error if the address is gone. Given such an address, macOS and
+/// FreeBSD would drop the socket's first membership in the group, on whichever interface that is.
 fn leave_by(interface: &InterfaceAddress, is_windows: bool) -> io::Result<Ipv4Addr> {
     let address = *address_v4(interface)?;
     if is_windows {
@@ -128,8 +130,8 @@ impl Receiver {
         last.filter_map(|(meta, length)| Some((meta, self.buffer.get(..length)?)))
     }
 
-    /// Receives one datagram. There may be more until a call finds none: on some systems, mio
-    /// reports no arrivals before.
+    /// Receives one datagram, and always says that there may be more. The caller has to read until
+    /// the socket is empty, because on some systems, mio reports no new arrivals until then.
     pub(crate) fn receive(
         &mut self,
         socket: &UdpSocket,
@@ -147,8 +149,8 @@ impl Receiver {
     }
 }
 
-/// Windows reports that an earlier datagram didn't arrive (WSAENETRESET) like an error of the
-/// socket. The next call may succeed.
+/// If an earlier datagram didn't reach its target, Windows fails a receive with WSAENETRESET. The
+/// socket still works, so this turns the error into one after which the caller tries again.
 fn windows_error(error: io::Error) -> io::Error {
     match error.raw_os_error() {
         Some(10052) => io::ErrorKind::ConnectionReset.into(),

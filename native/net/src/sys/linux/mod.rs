@@ -1,4 +1,5 @@
-//! Linux: memberships by the index of the interface, IP_PKTINFO both ways, and rtnetlink.
+//! The implementation for Linux. It joins groups by interface index, uses IP_PKTINFO for both
+//! sending and receiving, and learns of routes and interface changes from rtnetlink.
 
 use std::{
     io::{self, IoSlice, IoSliceMut},
@@ -37,8 +38,8 @@ pub(crate) fn prepare(socket: &Socket, group: IpAddr) {
     }
 }
 
-/// Queues ICMP errors for [`next_error`], and those of this host about neighbours that don't answer
-/// ARP.
+/// Asks the kernel to queue errors for [`next_error`]. These are ICMP errors from other hosts, and
+/// this host's own errors about neighbours that don't answer ARP.
 pub(crate) fn prepare_for_calls(socket: &Socket, group: IpAddr) {
     let _ = match group {
         IpAddr::V4(_) => setsockopt(socket, sockopt::Ipv4RecvErr, &true),
@@ -51,8 +52,8 @@ pub(crate) fn next_error(socket: &std::net::UdpSocket) -> Option<(SocketAddr, io
     let mut control =
         cmsg_space!(libc::sock_extended_err, libc::sockaddr_in6, libc::sock_extended_err);
     let flags = MsgFlags::MSG_ERRQUEUE | MsgFlags::MSG_DONTWAIT;
-    // The packet itself isn't needed, but qemu-user doesn't ask the kernel if there is no room for
-    // it.
+    // We don't need the failed packet itself. But qemu-user doesn't pass the call on to the kernel
+    // if the buffer is empty, so we provide one byte.
     let mut packet = [0];
     let mut room = [IoSliceMut::new(&mut packet)];
     let received =
@@ -84,7 +85,8 @@ pub(super) fn leave_v4(
     socket.leave_multicast_v4_n(group, &selector(interface))
 }
 
-/// If the interfaces can't be listed, only the address may be known.
+/// Identifies an interface by its index, or by its address if the index is 0. That happens when the
+/// interfaces can't be listed.
 fn selector(interface: &InterfaceAddress) -> InterfaceIndexOrAddress {
     match (interface.index, interface.address) {
         (0, IpAddr::V4(address)) => InterfaceIndexOrAddress::Address(address),

@@ -17,13 +17,16 @@ use nix::{
 
 use crate::poller::{INTERFACES, Poller};
 
-/// Bytes of `nlmsghdr` and `rtmsg`, which the attributes of a route follow.
+/// The size of `nlmsghdr` and `rtmsg` in bytes. In a reply, the route's attributes come after these
+/// headers.
 const HEADERS: usize = 16 + 12;
 
-/// rtnetlink(7) groups. The distribution may use the other family's addresses.
+/// The rtnetlink(7) groups to subscribe to if the multicast group is IPv6. They include the
+/// addresses of both families, because Erlang's distribution may use the other one.
 const CHANGES_V6: libc::c_int =
     libc::RTMGRP_LINK | libc::RTMGRP_IPV4_IFADDR | libc::RTMGRP_IPV6_IFADDR;
-/// IPv4 groups are routed, by rules that a VPN may change.
+/// If the multicast group is IPv4, the choice of interfaces also depends on its route. So we add
+/// routes, and routing rules, which a VPN may change.
 const CHANGES_V4: libc::c_int = CHANGES_V6 | libc::RTMGRP_IPV4_ROUTE | libc::RTMGRP_IPV4_RULE;
 
 /// A netlink socket that is readable once something has changed.
@@ -37,8 +40,8 @@ pub(crate) fn monitor_interfaces(group: IpAddr, poller: &Poller) -> io::Result<I
     Ok(socket)
 }
 
-/// The index of the interface to which this address is routed. Its source address may belong to
-/// another one.
+/// Asks the kernel for the index of the interface to which `target` is routed. The route's source
+/// address doesn't reliably show that, because it may belong to another interface.
 pub(crate) fn route(target: Ipv4Addr) -> Option<u32> {
     let request = [
         &36u32.to_ne_bytes()[..], // nlmsghdr: length
@@ -52,7 +55,7 @@ pub(crate) fn route(target: Ipv4Addr) -> Option<u32> {
         &target.octets(),
     ];
     let (socket, mut reply) = (open().ok()?, [0; 1024]);
-    // The kernel has answered by the time that this returns.
+    // The kernel queues its reply before `send` returns, so the non-blocking `recv` finds it.
     send(socket.as_raw_fd(), &request.concat(), MsgFlags::empty()).ok()?;
     let len = recv(socket.as_raw_fd(), &mut reply, MsgFlags::empty()).ok()?;
     let is_route = u16::from_ne_bytes([reply[4], reply[5]]) == libc::RTM_NEWROUTE;

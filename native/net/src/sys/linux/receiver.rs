@@ -22,14 +22,15 @@ use super::{
     socket_addr,
 };
 
-/// Datagrams that are received by one call, at most. So heartbeats and commands don't wait long
-/// during a flood.
+/// The most datagrams that one system call receives. The limit keeps a flood from delaying our own
+/// heartbeats and commands for long.
 const BATCH: usize = 64;
 
-/// The headers of a batch. They contain pointers, so that they can't be sent to another thread.
+/// The message headers for `recvmmsg`. They contain raw pointers and can't be sent to another
+/// thread, which is why they aren't part of [`Receiver`].
 ///
-/// The system overwrites the room for control messages with the length that it used. That's enough
-/// for the next call, as all datagrams of a socket have the same control messages.
+/// Each call overwrites the size of a header's control buffer with the length that was used. The
+/// headers can still be reused, because all datagrams of a socket have the same control messages.
 pub(crate) struct Headers(MultiHeaders<SockaddrStorage>);
 
 impl Headers {
