@@ -1,13 +1,15 @@
-//! Counts the memory that a rule allocates: an input must neither leak any nor need much.
+//! Counts the memory that a rule allocates while it checks an input. No input may cause a leak, or
+//! need much memory.
 //!
-//! The leak sanitizer finds leaks too, at a fifth of the speed.
+//! The leak sanitizer would find leaks too, but fuzzing runs at a fifth of the speed with it.
 
 use std::{
     alloc::{GlobalAlloc, Layout, System},
     cell::Cell,
 };
 
-/// More than 300 peers and 64 packets need. A stranger's packet must not cost memory.
+/// The most bytes that a rule may hold at once. That is enough for the largest input, with 300
+/// peers and 64 packets. A stranger's packet must not make a node allocate more.
 const MOST: usize = 384 * 1024;
 
 thread_local! {
@@ -25,7 +27,8 @@ static ALLOCATOR: Counting = Counting;
 /// # Panics
 /// If the rule doesn't hold, leaks memory or needs too much.
 pub fn try_rule(rule: fn(&[u8]), input: &[u8]) {
-    // The first input may initialize statics.
+    // The first run may initialize statics, which looks like a leak. So only a second failure
+    // counts.
     if measure(rule, input) != Ok(()) {
         assert_eq!(measure(rule, input), Ok(()));
     }

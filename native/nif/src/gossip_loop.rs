@@ -1,4 +1,4 @@
-//! The resource that Elixir has of a driver.
+//! The NIF resource through which Elixir holds a [`Driver`].
 
 use std::{
     io,
@@ -16,7 +16,7 @@ mod atoms {
     rustler::atoms! { gossip_peer }
 }
 
-/// Each open loop has a clone.
+/// Counts the open loops: each of them holds a clone of this `Arc`.
 static OPEN: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
 
 /// The number of open loops in this BEAM.
@@ -24,10 +24,11 @@ pub(crate) fn loops() -> usize {
     Arc::strong_count(&OPEN) - 1
 }
 
-/// A loop closes when its owner ends, the process that opened it. Another process that serves it
-/// must be linked to the owner.
+/// A loop belongs to the process that opened it, and closes when that owner exits. If another
+/// process calls `serve`, it must be linked to the owner.
 pub(crate) struct GossipLoop {
-    /// `None` once it is closed. The driver is dropped before the clone of [`OPEN`].
+    /// `None` once the loop is closed. The tuple drops the driver before the clone of [`OPEN`], so
+    /// a loop counts as open until its sockets are closed.
     driver: Mutex<Option<(Driver, Arc<()>)>>,
     pub(crate) handle: Handle,
     owner: LocalPid,
@@ -74,12 +75,14 @@ impl GossipLoop {
         events.unwrap_or(Ok(Vec::new()))
     }
 
-    /// Waits for the end of the slice if another process serves the loop. `None` if it is closed.
+    /// Calls `act` with the driver, or returns `None` if the loop is closed. If another process is
+    /// inside [`serve`](Self::serve), this blocks until that call returns.
     pub(crate) fn with_driver<T>(&self, act: impl FnOnce(&mut Driver) -> T) -> Option<T> {
         let mut driver = self.driver.lock().unwrap_or_else(PoisonError::into_inner);
         let result = driver.as_mut().map(|(driver, _)| act(driver));
         drop(driver);
-        // If the owner ended meanwhile, `down` couldn't close it.
+        // If the owner exited while we held the lock, `down` couldn't close the loop, so do it
+        // here.
         self.close_if_stopped();
         result
     }

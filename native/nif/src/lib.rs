@@ -1,4 +1,5 @@
-//! The boundary to the BEAM: NIFs of a few lines, terms in and out.
+//! The boundary to the BEAM. The NIFs are thin: they decode terms, call the driver, and encode the
+//! results.
 
 #[macro_use]
 mod terms;

@@ -117,7 +117,7 @@ fn status(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> NifResult<Term<
     Ok(status::status_map(env, &status))
 }
 
-// Thousands of peers take milliseconds.
+// This runs on a dirty scheduler, because listing thousands of peers takes milliseconds.
 #[rustler::nif(schedule = "DirtyCpu")]
 fn peers(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> NifResult<Vec<Term<'_>>> {
     let peers = gossip_loop.with_driver(|driver| driver.peers()).ok_or(Error::BadArg)?;
@@ -167,7 +167,7 @@ fn names(env: Env<'_>) -> Term<'_> {
     events::names(env)
 }
 
-/// Raises `{code, text}`, of which `NativeGossip.Topology.Loop` makes a sentence.
+/// Raises `{code, text}`. `NativeGossip.Topology.Loop` turns that into a readable error message.
 fn raise(error: io::Error) -> Error {
     Error::RaiseTerm(Box::new((error.raw_os_error(), error.to_string())))
 }

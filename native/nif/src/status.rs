@@ -131,7 +131,7 @@ fn lasting_fault_map<'a>(env: Env<'a>, lasting: &LastingFault) -> Term<'a> {
     fault.map_put(atoms::since_ms(), millis(lasting.since)).expect("a map")
 }
 
-/// Pairs with atoms as names.
+/// Converts pairs of a name and a value to a keyword list.
 fn named<T>(env: Env<'_>, pairs: impl Iterator<Item = (&'static str, T)>) -> Vec<(Atom, T)> {
     pairs.map(|(name, value)| (atom(env, name), value)).collect()
 }

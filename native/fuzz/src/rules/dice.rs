@@ -1,10 +1,11 @@
-//! Randomness without surprises, so that an input always has the same effect.
+//! A predictable random number generator, so that an input always has the same effect.
 
 use std::convert::Infallible;
 
 use rand_core::{TryCryptoRng, TryRng};
 
-/// Each number is the same; bytes count upwards, because no two incarnations may be equal.
+/// Always returns the same number. Random bytes come from a counter instead, because they make up a
+/// node's incarnations (the IDs of its runs), and no two of those may be equal.
 pub(super) struct Dice {
     number: u64,
     taken: u64,

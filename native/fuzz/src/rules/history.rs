@@ -1,7 +1,8 @@
-//! Histories of one node: what it hears, sends and gets reported, in any order and at any time.
+//! Runs one node through a *history*: a sequence of received packets, sent heartbeats and reports
+//! about connections, in any order and at any time.
 //!
-//! The first byte of an input chooses the configuration. Each further byte is a step: its low three
-//! bits say of which kind, the others which of that kind.
+//! The first byte of an input chooses the configuration. Each further byte is one step. Its low
+//! three bits choose the kind of step, and the other five choose a variant of that kind.
 
 use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 
@@ -20,7 +21,8 @@ const MAX_STEPS: usize = 64;
 /// What the wall clock shows at the beginning.
 const START: u64 = 1_790_000_000_000;
 
-/// How far clocks are set, in milliseconds: around the bounds, and far.
+/// The amounts by which a step may set a wall clock, in milliseconds. Some are close to the 60 s by
+/// which clocks may differ, and some are far beyond that.
 const CLOCK_STEPS: [i64; 8] =
     [59_999, 60_001, -60_001, 1, 7_200_000, -7_200_000, 1_000_000_000_000, -1_790_000_000_000];
 
@@ -158,7 +160,8 @@ impl History {
             _ => {}
         }
         sender.seq = sender.seq.saturating_add(1);
-        // Our own incarnations are small numbers, so that some of these mention us.
+        // A signed heartbeat can *mention* incarnations, which are the IDs of other nodes' runs.
+        // `Dice` makes ours small numbers, so some of these ranges include it.
         let first = sender.seq.into();
         let mentions = if choice >= 4 { first..first + 8 } else { 0..0 };
         let signed = Signed {
