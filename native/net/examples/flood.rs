@@ -2,7 +2,8 @@
 //! input has a line or ends.
 //!
 //! ```text
-//! cargo run -q --release -p native_gossip_net --example flood -- KIND ADDRESS:PORT PER_SECOND [SECRET]
+//! cargo run -q --release -p native_gossip_net --example flood -- \
+//!     KIND ADDRESS:PORT PER_SECOND [SECRET]
 //! ```
 //!
 //! KIND is `noise` (64 random bytes), `names` (heartbeats of distinct forged names) or `known`

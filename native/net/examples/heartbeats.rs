@@ -2,7 +2,8 @@
 //! them and does nothing else.
 //!
 //! ```text
-//! cargo run -q --release -p native_gossip_net --example heartbeats -- FORM ADDRESS:PORT NODES PER_SECOND BURST SECONDS SECRET [TURNS]
+//! cargo run -q --release -p native_gossip_net --example heartbeats -- \
+//!     FORM ADDRESS:PORT NODES PER_SECOND BURST SECONDS SECRET [TURNS]
 //! cargo run -q --release -p native_gossip_net --example heartbeats -- receive ADDRESS:PORT
 //! ```
 //!
