@@ -34,8 +34,8 @@ use native_gossip_core::{
 };
 use rand::{Rng, RngExt, rngs::StdRng};
 
-const USAGE: &str = "usage: heartbeats sealed|signed|noise|undecryptable|labelled ADDRESS:PORT NODES \
-     PER_SECOND BURST SECONDS SECRET [TURNS]\n       heartbeats receive ADDRESS:PORT";
+const USAGE: &str = "usage: heartbeats sealed|signed|noise|undecryptable|labelled ADDRESS:PORT \
+     NODES PER_SECOND BURST SECONDS SECRET [TURNS]\n       heartbeats receive ADDRESS:PORT";
 
 /// Another host than that of the receiver, as far as it can tell.
 const HOST: [u8; 4] = [127, 0, 0, 66];

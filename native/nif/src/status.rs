@@ -20,6 +20,8 @@ pub(crate) fn status_map<'a>(env: Env<'a>, status: &Status) -> Term<'a> {
     let refused = status.last_refused.iter();
     let faults = status.faults.iter().map(|fault| lasting_fault_map(env, fault));
     let problems = status.census.problems.iter().map(|problem| problem_map(env, problem));
+    let unheard = status.census.unheard.iter().map(|node| atom(env, node.as_str()));
+    let early_faults = status.early_faults.iter().map(|fault| fault_map(env, fault));
     map!(env, {
         node: status.identity.as_ref().map(|node| atom(env, node.as_str())),
         incarnation: status.incarnation,
@@ -37,12 +39,15 @@ pub(crate) fn status_map<'a>(env: Env<'a>, status: &Status) -> Term<'a> {
         readiness: readiness_map(env, &status.readiness),
         peers: named(env, status.census.states.iter().copied()),
         heard: status.census.heard,
-        unheard: status.census.unheard.iter().map(|node| atom(env, node.as_str())).collect::<Vec<_>>(),
+        unheard: unheard.collect::<Vec<_>>(),
         unconnected: status.census.unconnected,
         problems: problems.collect::<Vec<_>>(),
         faults: faults.collect::<Vec<_>>(),
-        early_faults: status.early_faults.iter().map(|fault| fault_map(env, fault)).collect::<Vec<_>>(),
-        twin: status.twin.map(|twin| map!(env, { source: endpoint(&twin.source), waiting: twin.is_waiting })),
+        early_faults: early_faults.collect::<Vec<_>>(),
+        twin: status.twin.map(|twin| map!(env, {
+            source: endpoint(&twin.source),
+            waiting: twin.is_waiting,
+        })),
     })
 }
 

@@ -93,9 +93,15 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(2000) })]
+        #![proptest_config(ProptestConfig {
+            failure_persistence: None,
+            ..ProptestConfig::with_cases(2000)
+        })]
         #[test]
-        fn it_matches_what_the_plainest_reading_matches(pattern in "[ab*?ö]{0,8}", text in "[abö]{0,10}") {
+        fn it_matches_what_the_plainest_reading_matches(
+            pattern in "[ab*?ö]{0,8}",
+            text in "[abö]{0,10}",
+        ) {
             let chars = |text: &str| text.chars().collect::<Vec<_>>();
             let expected = matches(&chars(&pattern), &chars(&text));
             prop_assert_eq!(Glob::new(&pattern).matches(&text), expected);
