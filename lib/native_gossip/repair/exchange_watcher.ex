@@ -31,8 +31,8 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   """
   @spec start_link(peer :: node) :: pid
   def start_link(peer) do
-    pair = %__MODULE__{peer: peer, guard: self()}
-    spawn_link(fn -> run(pair) end)
+    watcher = %__MODULE__{peer: peer, guard: self()}
+    spawn_link(fn -> run(watcher) end)
   end
 
   @doc """
@@ -40,46 +40,51 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   exchange.
   """
   @spec guarded(pid) :: :guarded
-  def guarded(pair), do: send(pair, :guarded)
+  def guarded(watcher), do: send(watcher, :guarded)
 
   @doc "Sends the watcher this node's side of the exchange, which the guard has just read."
   @spec look(pid, NameExchange.side()) :: :ok
-  def look(pair, side) do
-    send(pair, {:look, side})
+  def look(watcher, side) do
+    send(watcher, {:look, side})
     :ok
   end
 
-  defp run(pair) do
-    watch(pair)
+  defp run(watcher) do
+    watch(watcher)
   after
-    report(pair, :done)
+    report(watcher, :done)
   end
 
-  defp watch(pair) do
+  defp watch(watcher) do
     receive do
-      :guarded -> watch(%{pair | guarded?: true})
-      {:look, side} -> examine(%{pair | looks: pair.looks + 1}, side)
+      :guarded -> watch(%{watcher | guarded?: true})
+      {:look, side} -> examine(%{watcher | looks: watcher.looks + 1}, side)
     end
   end
 
-  defp examine(pair, side) do
+  defp examine(watcher, side) do
     # `progress/2` may wait forever for a peer that doesn't answer. So tell the guard beforehand
     # that the exchange is unfinished.
-    _ = if side.state != :done, do: report(pair, :unfinished)
+    _ = if side.state != :done, do: report(watcher, :unfinished)
 
-    case progress(pair, side) do
-      :done -> :ok
-      :working -> pair |> report(:unfinished) |> note(nil) |> watch_again()
-      {:stalled, stall} -> pair |> report(:unfinished) |> note(stall) |> repair() |> watch_again()
+    case progress(watcher, side) do
+      :done ->
+        :ok
+
+      :working ->
+        watcher |> report(:unfinished) |> note(nil) |> watch_again()
+
+      {:stalled, stall} ->
+        watcher |> report(:unfinished) |> note(stall) |> repair() |> watch_again()
     end
   end
 
   # Looks that came during a question or a repair are out of date.
-  defp watch_again(pair) do
+  defp watch_again(watcher) do
     receive do
-      {:look, _side} -> watch_again(pair)
+      {:look, _side} -> watch_again(watcher)
     after
-      0 -> watch(pair)
+      0 -> watch(watcher)
     end
   end
 
@@ -90,42 +95,42 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   # A peer with its own guard checks the state of its `global` itself. So only two questions
   # remain for this node: whether the peer exchanges names at all, and whether it has received
   # this node's names.
-  defp progress(%{guarded?: true, stall: nil} = pair, %{state: :working}) do
-    if Global.takes_part?(pair.peer), do: :working, else: :done
+  defp progress(%{guarded?: true, stall: nil} = watcher, %{state: :working}) do
+    if Global.takes_part?(watcher.peer), do: :working, else: :done
   end
 
-  defp progress(%{guarded?: true, stall: nil, repairs: 0} = pair, %{state: :done} = side) do
-    if NameExchange.has_our_names?(pair.peer), do: :done, else: ask(pair, side)
+  defp progress(%{guarded?: true, stall: nil, repairs: 0} = watcher, %{state: :done} = side) do
+    if NameExchange.has_our_names?(watcher.peer), do: :done, else: ask(watcher, side)
   end
 
-  defp progress(pair, side), do: ask(pair, side)
+  defp progress(watcher, side), do: ask(watcher, side)
 
-  defp ask(pair, side), do: NameExchange.progress(pair.peer, side, pair.stall)
+  defp ask(watcher, side), do: NameExchange.progress(watcher.peer, side, watcher.stall)
 
-  defp report(pair, news) do
-    send(pair.guard, {__MODULE__, self(), pair.peer, news})
-    pair
+  defp report(watcher, news) do
+    send(watcher.guard, {__MODULE__, self(), watcher.peer, news})
+    watcher
   end
 
-  defp note(%{stall: %{ends: ends}} = pair, %{ends: ends} = stall) do
-    %{pair | stall: stall, same: pair.same + 1}
+  defp note(%{stall: %{ends: ends}} = watcher, %{ends: ends} = stall) do
+    %{watcher | stall: stall, same: watcher.same + 1}
   end
 
-  defp note(pair, stall), do: %{pair | stall: stall, same: 1}
+  defp note(watcher, stall), do: %{watcher | stall: stall, same: 1}
 
-  defp repair(pair) do
-    if due?(pair) and NameExchange.restart(pair.peer, pair.stall) do
-      Reporter.report_global({:global_repaired, %{node: pair.peer}})
-      %{pair | stall: nil, repairs: pair.repairs + 1}
+  defp repair(watcher) do
+    if due?(watcher) and NameExchange.restart(watcher.peer, watcher.stall) do
+      Reporter.report_global({:global_repaired, %{node: watcher.peer}})
+      %{watcher | stall: nil, repairs: watcher.repairs + 1}
     else
-      pair
+      watcher
     end
   end
 
   # Both nodes may notice the same stall, and older versions of this library repair it without
   # taking a lock. To keep the two from repairing at once, the node with the greater name waits
   # for more looks.
-  defp due?(pair) do
-    pair.repairs < @max_repairs and pair.same >= if(node() < pair.peer, do: 2, else: 4)
+  defp due?(watcher) do
+    watcher.repairs < @max_repairs and watcher.same >= if(node() < watcher.peer, do: 2, else: 4)
   end
 end

@@ -5,7 +5,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   # their connection. Erlang never retries, so one node permanently lacks the other's names.
   #
   # This process, the *guard*, starts an `ExchangeWatcher` for each new connection, which repairs
-  # that. The code calls such a watcher a *pair*. If an exchange of names stays unfinished, the
+  # that. If an exchange of names stays unfinished, the
   # guard runs *stuck checks* to find the node that holds it up, and warns about that node. It
   # also looks for a `LeakedLock`. There is one guard in each VM, and it only acts while at least
   # one topology enables the repair `:global`.
@@ -36,7 +36,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   @overdue_ms 12_000
   @stuck_check_ms 6_000
 
-  # * `pairs`: the `ExchangeWatcher` of each peer that is being watched.
+  # * `watchers`: the `ExchangeWatcher` of each peer that is being watched.
   # * `done`: the connected peers whose watcher has finished.
   # * `unfinished`: when each peer's watcher first reported that the exchange is unfinished.
   # * `suspected`: the warnings that the last stuck check found, which the next one has to
@@ -49,7 +49,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
             seen: %{},
             still?: false,
             holds: %{},
-            pairs: %{},
+            watchers: %{},
             done: %{},
             unfinished: %{},
             suspected: nil
@@ -94,20 +94,20 @@ defmodule NativeGossip.Repair.GlobalGuard do
   def handle_info({:nodeup, node}, state) when node != node(), do: {:noreply, wake(state, [node])}
   def handle_info({:nodedown, node}, state), do: {:noreply, state |> drop(node) |> wake([])}
 
-  def handle_info({:guarding, node}, state) when is_map_key(state.pairs, node) do
-    ExchangeWatcher.guarded(state.pairs[node])
+  def handle_info({:guarding, node}, state) when is_map_key(state.watchers, node) do
+    ExchangeWatcher.guarded(state.watchers[node])
     {:noreply, state}
   end
 
   def handle_info(:look, state) do
     state = %{state | look_scheduled?: false} |> count_look() |> look()
-    {:noreply, if(alert?(state) or state.pairs != %{}, do: schedule_look(state), else: state)}
+    {:noreply, if(alert?(state) or state.watchers != %{}, do: schedule_look(state), else: state)}
   end
 
   # Ignores a report from the watcher of an earlier connection, which may have sent it just before
   # it was killed.
-  def handle_info({ExchangeWatcher, pair, peer, news}, state) do
-    {:noreply, if(state.pairs[peer] == pair, do: note(state, peer, news), else: state)}
+  def handle_info({ExchangeWatcher, watcher, peer, news}, state) do
+    {:noreply, if(state.watchers[peer] == watcher, do: note(state, peer, news), else: state)}
   end
 
   def handle_info(:stuck_check, state), do: {:noreply, stuck_check(state)}
@@ -115,7 +115,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   defp wanted?, do: Directory.repairing(:global) != []
 
-  defp wake(state, []) when state.pairs == %{} and state.done == %{}, do: state
+  defp wake(state, []) when state.watchers == %{} and state.done == %{}, do: state
 
   defp wake(state, peers) do
     if wanted?() do
@@ -141,7 +141,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
     case if(wanted?(), do: Deadline.within(@answer_ms, &NameExchange.readable_sides/0)) do
       {:error, _busy} -> %{state | still?: false}
       # The repair is off: no topology wants it, or `global` can't be read.
-      nil -> Enum.reduce(Map.keys(state.pairs), state, &drop(&2, &1))
+      nil -> Enum.reduce(Map.keys(state.watchers), state, &drop(&2, &1))
       sides -> %{compare(state, sides) | seen: sides}
     end
   end
@@ -166,7 +166,11 @@ defmodule NativeGossip.Repair.GlobalGuard do
     # peer that doesn't exchange names at all always looks forgotten, and would otherwise get new
     # watchers forever.
     state = if alert?(state), do: watch_forgotten(state, sides), else: state
-    for {peer, side} <- sides, pair = state.pairs[peer], do: ExchangeWatcher.look(pair, side)
+
+    for {peer, side} <- sides,
+        watcher = state.watchers[peer],
+        do: ExchangeWatcher.look(watcher, side)
+
     %{state | holds: LeakedLock.look(state.holds)}
   end
 
@@ -184,25 +188,25 @@ defmodule NativeGossip.Repair.GlobalGuard do
   end
 
   defp watch(state, peers) do
-    new = Enum.reject(peers, &(is_map_key(state.pairs, &1) or is_map_key(state.done, &1)))
-    %{state | pairs: Enum.into(new, state.pairs, &{&1, start_pair(&1)})}
+    new = Enum.reject(peers, &(is_map_key(state.watchers, &1) or is_map_key(state.done, &1)))
+    %{state | watchers: Enum.into(new, state.watchers, &{&1, start_watcher(&1)})}
   end
 
-  defp start_pair(peer) do
+  defp start_watcher(peer) do
     # Other versions read this message, so keep its format.
     _sent = Process.send({@name, peer}, {:guarding, node()}, [:noconnect, :nosuspend])
     ExchangeWatcher.start_link(peer)
   end
 
   defp drop(state, peer) do
-    {pair, pairs} = Map.pop(state.pairs, peer)
-    if pair, do: Process.exit(pair, :kill)
+    {watcher, watchers} = Map.pop(state.watchers, peer)
+    if watcher, do: Process.exit(watcher, :kill)
 
     unfinished = Map.delete(state.unfinished, peer)
     for silent? <- [true, false], do: :ets.delete(__MODULE__, stuck(peer, silent?))
     if unfinished == %{}, do: :ets.delete_all_objects(__MODULE__)
 
-    %{state | pairs: pairs, unfinished: unfinished, done: Map.delete(state.done, peer)}
+    %{state | watchers: watchers, unfinished: unfinished, done: Map.delete(state.done, peer)}
   end
 
   defp stuck_check(state) when state.unfinished == %{}, do: %{state | suspected: nil}

@@ -120,8 +120,8 @@ fn count() -> Result<(String, Counts), Box<dyn Error>> {
     let printed = String::from_utf8(run.stdout)?;
     let mut lines: Vec<_> = printed.lines().collect();
     let features = lines.pop().unwrap_or_default().to_string();
-    let count = |(place, name): (usize, &&str)| {
-        let counts = fs::read_to_string(folder.join(format!("counts.{}", place + 1)))?;
+    let count = |(index, name): (usize, &&str)| {
+        let counts = fs::read_to_string(folder.join(format!("counts.{}", index + 1)))?;
         let total = counts.lines().find_map(|line| line.strip_prefix("totals: "));
         let total: u64 = total.ok_or("callgrind wrote no total")?.parse()?;
         Ok((name.to_string(), total / COUNTED as u64))

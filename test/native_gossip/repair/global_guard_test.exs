@@ -40,8 +40,13 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Case do
   end
 
   def await_rest(beams) do
-    pairs = fn -> Enum.map(beams, &state(&1).pairs) end
-    Await.until("no pair is watched", pairs, &Enum.all?(&1, fn pairs -> pairs == %{} end))
+    watchers = fn -> Enum.map(beams, &state(&1).watchers) end
+
+    Await.until(
+      "no exchange is watched",
+      watchers,
+      &Enum.all?(&1, fn watchers -> watchers == %{} end)
+    )
   end
 
   def connections(beams) do
@@ -434,7 +439,7 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Rests do
 
     Enum.each(beams, &guard/1)
     Enum.each(others, &connect(a, &1))
-    Await.until("it watches", fn -> state(a).pairs end, &(&1 != %{}))
+    Await.until("it watches", fn -> state(a).watchers end, &(&1 != %{}))
 
     Enum.each(beams, &await_looks(&1, 15))
     await_rest(beams)

@@ -164,7 +164,7 @@ fn each_heartbeat_goes_to_256_seeds_within_two_seconds() {
 
 /// A seed may be this host's public address.
 #[test]
-fn a_plain_heartbeat_that_nat_returns_is_ours_and_one_of_a_twin_is_not() {
+fn a_plain_heartbeat_that_nat_sends_back_is_ours_and_one_of_a_twin_is_not() {
     let seed = SocketAddr::new(ip("203.0.113.1"), PORT);
     let [ours, twins] = ["me@here", "twin@there"].map(|own| {
         let mut machine = Machine::new(own, Config::default(), &[(2, "10.0.0.1")]);

@@ -218,7 +218,7 @@ fn a_copy_is_no_peer_no_twin_and_no_refusal() {
 }
 
 #[test]
-fn copies_that_return_do_not_hide_that_a_node_is_deaf() {
+fn copies_that_come_back_do_not_hide_that_a_node_is_deaf() {
     let mut me = Machine::new("me@here", signing(), HERE);
     let mut echoed = 0;
     for _ in 0..600 {

@@ -112,16 +112,16 @@ impl History {
     }
 
     fn step(&mut self, kind: u8, which: usize) {
-        let place = which % self.senders.len();
+        let index = which % self.senders.len();
         let choice = which / self.senders.len();
         match kind {
             0 => self.time += Duration::from_nanos(4_u64.pow(which.min(28) as u32)),
             1 => self.wait(which),
-            2 => self.hear_sender(place, choice),
-            3 => self.hear_forged([1, 2, 8, 32][place], choice),
+            2 => self.hear_sender(index, choice),
+            3 => self.hear_forged([1, 2, 8, 32][index], choice),
             4 => self.hear_again(which, None),
             5 => self.hear_again(which / 4, Some(which)),
-            6 => self.report(place, choice),
+            6 => self.report(index, choice),
             _ => self.change(which),
         }
     }
@@ -145,14 +145,14 @@ impl History {
         let heartbeat = self.engine.heartbeat(self.now());
         assert_eq!(heartbeat.is_some(), is_due);
         if let Some(packet) = heartbeat {
-            assert_eq!(self.hear(&packet), Received::Own, "our own heartbeat returns");
+            assert_eq!(self.hear(&packet), Received::Own, "our own heartbeat is an echo");
             self.packets.push(packet);
         }
     }
 
-    fn hear_sender(&mut self, place: usize, choice: usize) {
+    fn hear_sender(&mut self, index: usize, choice: usize) {
         let now = self.now().wall.millis();
-        let sender = &mut self.senders[place];
+        let sender = &mut self.senders[index];
         match choice {
             1 => sender.seq = sender.seq.saturating_add(64),
             2 => (sender.incarnation, sender.seq) = (sender.incarnation + 1, 0),
@@ -220,10 +220,10 @@ impl History {
         received
     }
 
-    fn report(&mut self, place: usize, choice: usize) {
+    fn report(&mut self, index: usize, choice: usize) {
         let node = match choice & 1 {
-            0 => self.in_flight.iter().nth(place).cloned(),
-            _ => Some(self.senders[place].name.clone()),
+            0 => self.in_flight.iter().nth(index).cloned(),
+            _ => Some(self.senders[index].name.clone()),
         };
         let Some(node) = node else { return };
         let report = [Report::Connected, Report::Unreachable, Report::Down][choice / 2 % 3];

@@ -187,7 +187,7 @@ fn interfaces_are_scanned_rarely_if_the_system_reports_changes_and_nothing_is_wr
 }
 
 #[test]
-fn a_missing_echo_stays_a_fault_until_a_heartbeat_returns() {
+fn a_missing_echo_stays_a_fault_until_one_arrives() {
     let mut host = Host::new(InterfaceSelection::All);
     host.scan(0, &[eth0()], None);
     host.take_events();
