@@ -3,8 +3,10 @@ defmodule NativeGossip.Diagnosis.Advice do
   # What to do about a finding: a pure function of its code, its facts and the node's `Setup`.
   #
   # Each row has codes, conditions on the facts and the setup, and the advice. The first row that
-  # fits wins. If none does, `Table` has the advice. It gives the action that most likely cures
-  # the node, and at most one more. Rarer checks belong in docs/troubleshooting.md.
+  # fits wins. If none does, the general advice in `Table` applies.
+  #
+  # A piece of advice names the action that is most likely to fix the problem, and at most one
+  # other action. Rarer checks belong in docs/troubleshooting.md.
 
   import NativeGossip.Diagnosis.Caveats
 
@@ -17,7 +19,8 @@ defmodule NativeGossip.Diagnosis.Advice do
   @no_way [:host_unreachable, :epmd_refused, :epmd_filtered, :port_filtered, :name_elsewhere]
   @at_epmd ~w(host_unreachable epmd_refused epmd_filtered epmd_silent epmd_foreign name_unregistered)a
 
-  # With these, other strategies and dns_cluster say where their peers are.
+  # The options in which other strategies and dns_cluster list their peers. A user who passes one
+  # of them to this strategy probably needs `seeds`.
   @peer_options ~w(host hosts nodes seed_nodes peers query dns_query service service_name kubernetes_service_name kubernetes_selector)a
 
   @ipv6_group ~S|set an IPv6 group on all nodes, as in multicast_addr: "ff02::4747"|
@@ -116,7 +119,8 @@ defmodule NativeGossip.Diagnosis.Advice do
     {@no_way, [family: :inet, ipv6?: true],
      "Check the IPv4 route and the firewalls. If the hosts only share IPv6, which its " <>
        "heartbeats use, start all nodes with #{@ipv6_carrier}. #{splits()}"},
-    # A port means that epmd has answered, or wasn't asked.
+    # The next two rows suggest how to do without epmd, so they require `port: nil`. If the probe
+    # knows the node's port, epmd has either answered or wasn't asked.
     {@at_epmd, [resolver: :erl_epmd, port: nil, started_by: :mix], "#{@mix_flag}. #{@or_epmd}"},
     {@at_epmd, [resolver: :erl_epmd, port: nil], "#{@release_flag}. #{@or_epmd}"},
     {@of_names, [resolver: :erl_epmd, started_by: :mix], @mix_flag},
@@ -258,8 +262,9 @@ defmodule NativeGossip.Diagnosis.Advice do
   @rows Enum.concat([@errors, @host, @packets, @connection, @network, @config]) ++
           for({conditions, advice} <- @unknown_options, do: {:unknown_option, conditions, advice})
 
-  # Faults from Rust have the number of their error, which depends on the OS. Those from Erlang
-  # have its name.
+  # Faults from Rust identify their error by its number, which depends on the OS, whereas those
+  # from Erlang use its POSIX name. This list translates the numbers, so that rows only need the
+  # names.
   @error_numbers [
     emfile: [linux: 24, darwin: 24, freebsd: 24],
     eacces: [nt: 10_013],

@@ -1,8 +1,13 @@
 defmodule NativeGossip.Diagnosis.Causes do
   @moduledoc false
-  # The one place for what is known about failing connections. A newer fact replaces the older one
-  # of its kind. Whether a peer has a problem at all, and since when, is the core's decision:
-  # readers ask only for facts of that age. While the application is stopped, nothing is known.
+  # An ETS table with all that is known about why connections fail. For each node, it keeps the
+  # latest fact of each kind.
+  #
+  # The table doesn't say whether a peer has a problem, or since when. The Rust core decides that,
+  # and readers pass a maximum age to ignore facts from before the problem began.
+  #
+  # The table doesn't exist while the application is stopped. Writes are then ignored, and reads
+  # return nil.
 
   alias NativeGossip.Util.Clock
 
@@ -19,7 +24,8 @@ defmodule NativeGossip.Diagnosis.Causes do
   @type kind :: :attempt | :ending | :global | :unreachable | :unstable
 
   @typedoc """
-  The code of a finding if Erlang has proved it, and Erlang's own words. Either may be nil.
+  What Erlang said about a failed attempt to connect. `said` is its reason, and `proven` is the
+  code of a finding if that reason proves the cause. Either may be nil.
   """
   @type attempt :: {proven :: atom, said :: term}
 

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Diagnosis.Caveats do
   @moduledoc false
-  # Users follow advice node by node, in a cluster that runs. So a risky action comes with the
-  # safe way, or its cost.
+  # Sentences that are appended to risky advice. Users apply advice to a running cluster, one node
+  # at a time, so the advice has to name either the safe way to make a change or what it costs.
 
   @spec splits() :: String.t()
   def splits, do: "That change splits a running cluster if you make it node by node"
@@ -17,13 +17,16 @@ defmodule NativeGossip.Diagnosis.Caveats do
   def in_rounds,
     do: ~S|To avoid a split, follow "Changing a running cluster" in the manual|
 
-  @doc "Both ends report a mismatch, so the node that is wrong reports it about each healthy one."
+  @doc """
+  For a setting that differs between two nodes. Both nodes report the mismatch, so the log of the
+  misconfigured node names every healthy node, and the user might change those instead.
+  """
   @spec left_out() :: String.t()
   def left_out, do: "Only change the node that is left out"
 
   @doc """
-  Two clusters on one port may only be kept apart by a mismatch, so making their nodes agree would
-  merge them.
+  For advice that makes two nodes agree on a setting. If two clusters share a port, that setting
+  may be all that separates them, and following the advice would merge them.
   """
   @spec keep_apart() :: String.t()
   def keep_apart,
@@ -33,11 +36,17 @@ defmodule NativeGossip.Diagnosis.Caveats do
   @spec counts_others() :: String.t()
   def counts_others, do: "The option `nodes` only counts the other nodes"
 
-  @doc "Heartbeats and epmd name the port that a node has inside its container."
+  @doc """
+  For nodes in containers. Heartbeats and epmd announce the port that a node has inside its
+  container, so other nodes dial that number even if it is published as another one.
+  """
   @spec same_number() :: String.t()
   def same_number, do: "A container's published port must keep its number"
 
-  @doc "A node that is heard but can't be dialled makes `global` cut others."
+  @doc """
+  For advice that opens the UDP port. If a node's heartbeats arrive while its TCP ports are still
+  closed, `global` disconnects healthy nodes from each other.
+  """
   @spec tcp_first() :: String.t()
   def tcp_first do
     ~S|Open TCP first, then UDP port {udp_port}, only to the cluster's network (see "Firewall" in the manual)|

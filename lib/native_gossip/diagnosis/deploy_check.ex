@@ -7,7 +7,8 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   alias NativeGossip.Topology.{Deadline, Directory, Setup}
   alias NativeGossip.Util.Clock
 
-  # In ms. Each attempt briefly interrupts the process that handles packets.
+  # The pause between two attempts, in ms. Each attempt takes a snapshot, which briefly interrupts
+  # the process that handles packets.
   @pause 200
 
   # In ms. The application controller doesn't answer while it stops an application.
@@ -97,8 +98,8 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
     end
   end
 
-  # The first warning may only be advice, such as a weak cookie, so the likeliest cause goes
-  # first.
+  # The findings to quote in the error: the likeliest cause, then the first warning. That warning
+  # isn't enough by itself, because it may be unrelated to missing nodes, as a weak cookie is.
   defp causes(%{findings: findings}) do
     warnings = Enum.filter(findings, &(&1.level == :warning and &1.code != :start_held))
     Enum.uniq(Enum.take(StatusRules.likeliest_causes(findings), 1) ++ Enum.take(warnings, 1))

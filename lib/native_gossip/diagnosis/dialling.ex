@@ -29,8 +29,8 @@ defmodule NativeGossip.Diagnosis.Dialling do
         }
 
   @doc """
-  Before OTP 28, net_kernel resolves host names itself, and doesn't answer meanwhile. So this may
-  time out.
+  Reads this node's settings, and applies the overrides. This may time out: before OTP 28,
+  net_kernel resolves host names itself, and answers no calls while it does.
   """
   @spec read(timeout, overrides :: keyword) :: {:ok, t} | {:error, term}
   def read(timeout, overrides) do

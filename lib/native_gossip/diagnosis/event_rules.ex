@@ -17,14 +17,16 @@ defmodule NativeGossip.Diagnosis.EventRules do
   def level(:packets_refused, %{cause: :doctor}), do: :info
   def level(:packets_refused, %{cause: cause, alone: false}) when cause in @foreign, do: :info
 
-  # Another label is no surprise among projects without a secret. With one, this node may have
-  # been cut off from its cluster.
+  # Projects without a secret often share a port, so heartbeats with another cluster label are
+  # normal for them. But if this node has a secret and no peers, the label may be what separates
+  # it from its cluster.
   def level(:packets_refused, %{cause: :cluster, alone: true, heartbeat_form: form})
       when form != :plain do
     :warning
   end
 
-  # The nodes of a cluster usually share their patterns, so these probably match none of them.
+  # The patterns in `allow` don't even match this node's own name. The nodes of a cluster usually
+  # have the same patterns, so they probably all refuse each other.
   def level(:packets_refused, %{cause: :filtered, alone: true, excludes_self: true}), do: :warning
 
   def level(:packets_refused, %{cause: cause}), do: Table.level(cause)
@@ -95,7 +97,8 @@ defmodule NativeGossip.Diagnosis.EventRules do
     end
   end
 
-  # A seed may have a port of its own, and then that is the one to open.
+  # `some` lists a few of the seeds that the fault is about. A seed may use another port than the
+  # topology, so the advice on firewalls has to name the seed's port.
   defp with_host_facts(%{some: [{_address, port} | _]} = fault) do
     Map.put(fault, :udp_port, port)
   end

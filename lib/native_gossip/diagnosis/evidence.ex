@@ -37,7 +37,7 @@ defmodule NativeGossip.Diagnosis.Evidence do
 
   defp detour(_facts), do: []
 
-  # The sentences of these two have the reason already.
+  # The text of these two findings already includes Erlang's reason.
   defp erlangs_reason(%{code: code}) when code in [:tls_both, :connect_crashed], do: []
   defp erlangs_reason(%{facts: %{said: said}}) when said != nil, do: ["Erlang's reason: {said}"]
   defp erlangs_reason(_finding), do: []

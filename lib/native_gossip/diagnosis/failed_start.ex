@@ -1,7 +1,10 @@
 defmodule NativeGossip.Diagnosis.FailedStart do
   @moduledoc false
-  # Why a start fails for lack of nodes. No node will be left to ask for its status, so this takes
-  # the status's findings, and adds those that a running node would still wait with.
+  # Logs the cause when `Await` fails the application's start because nodes are missing.
+  #
+  # The node is about to exit, so the user can't ask for its status afterwards. This module
+  # therefore looks for the cause among the findings of the status, and among those that a running
+  # node would only report after a grace period.
 
   alias NativeGossip.{Finding, Peer}
   alias NativeGossip.Diagnosis.{Caveats, EventRules, HeldStart, Prober, Snapshot, StatusRules}
@@ -9,11 +12,12 @@ defmodule NativeGossip.Diagnosis.FailedStart do
   alias NativeGossip.Topology.{AloneCheck, Deadline, Directory, Entry, Setup}
   alias NativeGossip.Util.Clock
 
-  # In ms: for all of it, and for each step of a probe.
+  # The time limits for the whole search for a cause, and for each step of a probe.
   @limit_ms 800
   @step_ms 250
 
-  # In ms. After a shorter wait, even a healthy seed may not have answered yet.
+  # If `Await` waited for less than this, the search first sleeps for the rest of it. Otherwise
+  # even a healthy seed might not have answered yet.
   @shortest_wait_ms 200
 
   @check_nodes "Check that the missing nodes run, then their logs and the firewalls"
@@ -48,7 +52,8 @@ defmodule NativeGossip.Diagnosis.FailedStart do
 
   defp lines({:ok, snapshot, []}, no_cause), do: [summary(snapshot), no_cause]
 
-  # Causes come first, because the log of an overloaded node may only take one line in time.
+  # The causes come before the summary, because an overloaded node may only manage to log one line
+  # before it exits.
   defp lines({:ok, snapshot, causes}, _no_cause), do: causes ++ [summary(snapshot)]
   defp lines(:not_running, _no_cause), do: [not_running()]
 
@@ -65,7 +70,8 @@ defmodule NativeGossip.Diagnosis.FailedStart do
     end
   end
 
-  # The seeds get no more time, whether to resolve or to answer.
+  # A running node gives its seeds time to resolve and to answer before it reports them. This node
+  # is about to exit, so every seed that hasn't done so yet counts as a problem now.
   defp of_seeds(%{status: status} = snapshot) do
     failed = for %{code: :seed_unresolved, facts: facts} <- status.findings, do: facts
 
@@ -77,15 +83,15 @@ defmodule NativeGossip.Diagnosis.FailedStart do
       Enum.map(failed ++ pending, &{:seed_unresolved, Map.delete(&1, :expected)}) ++
         Enum.map(snapshot.early_faults, &{:fault_raised, &1})
 
-    # The status leaves out `:alone` beside any fault, but no other finding says that the seeds
-    # only lead here.
+    # The status omits the finding `:alone` if there is any fault. But only that finding says that
+    # all seeds lead to this host, so it is added here in that case.
     own? = snapshot.peers == [] and AloneCheck.own_seeds?(status)
     alone = if own?, do: StatusRules.add_alone([], status, snapshot.setup), else: []
     Enum.map(events, &EventRules.of_event(&1, snapshot.setup)) ++ alone
   end
 
-  # Behind a firewall that drops TCP, a dial and its probe take 14 s together. So one peer gets a
-  # quick probe now.
+  # Behind a firewall that drops TCP, the usual dial and the probe after it take 14 s together, so
+  # a peer may not have a known cause yet. This probes one such peer now, with short timeouts.
   defp probe(entry, snapshot) do
     peer = Enum.find(snapshot.peers, &unexplained?/1)
 

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Diagnosis.Handshake do
   @moduledoc false
-  # The last step of a probe: Erlang's handshake, up to the other node's challenge. It is never
-  # answered, so the cookie plays no part.
+  # The last step of a probe: it runs Erlang's distribution handshake until the other node sends
+  # its challenge. The probe never answers the challenge, so the cookie isn't used or tested.
 
   import Bitwise
 
@@ -24,8 +24,8 @@ defmodule NativeGossip.Diagnosis.Handshake do
   # A challenge follows these statuses.
   @accepting ["sok", "sok_simultaneous"]
 
-  # These statuses refuse the probe's name. This node's name may still be accepted, so they aren't
-  # obstacles.
+  # With these statuses, the other node refuses the probe's name. It may still accept this node's
+  # real name, so the probe doesn't count them as failures.
   @refusing ["snok", "snot_allowed", "salive"]
 
   @tls_alert <<21, 3>>
@@ -119,7 +119,8 @@ defmodule NativeGossip.Diagnosis.Handshake do
 
   defp judge_challenge({:error, :timeout}, _node, facts), do: {:silent, facts}
 
-  # It has accepted the probe's name like a node, so closing proves no obstacle.
+  # The other side has already accepted the probe's name, as an Erlang node does. If it closes the
+  # connection now, that doesn't prove that a real attempt would fail.
   defp judge_challenge({:error, _closed}, _node, facts), do: {:ok, facts}
   defp judge_challenge(_foreign, _node, facts), do: {:not_a_node, facts}
 

@@ -1,8 +1,11 @@
 defmodule NativeGossip.Diagnosis.HeldStart do
   @moduledoc false
-  # The starts that the child `Await` is holding up. They belong to the node rather than to a
-  # topology, which may start later, restart meanwhile, or have another name. While the
-  # application is stopped, none is known.
+  # The child `Await` blocks an application's start until enough nodes are connected. This module
+  # records what each `Await` is waiting for, so that the status can report it.
+  #
+  # The records belong to the node rather than to a topology, because the topology may start
+  # later, restart during the wait, or have another name. While the application `:native_gossip`
+  # is stopped, the table doesn't exist and nothing is recorded.
 
   alias NativeGossip.Finding
   alias NativeGossip.Output.Words
@@ -56,7 +59,10 @@ defmodule NativeGossip.Diagnosis.HeldStart do
   def absent(count, _connected) when is_integer(count), do: []
   def absent(names, connected), do: Enum.uniq(names) -- [node() | connected]
 
-  @doc "Whether the count may be the size of the whole cluster."
+  @doc """
+  Whether exactly one node is missing from the awaited number. The user may then have given the
+  size of the whole cluster, although the option only counts the other nodes.
+  """
   @spec counts_itself?(awaited, connected :: [node]) :: boolean
   def counts_itself?(awaited, connected), do: awaited == length(connected) + 1
 

@@ -1,10 +1,11 @@
 defmodule NativeGossip.Diagnosis.MnesiaWatch do
   @moduledoc false
-  # Warns about connected nodes that are in the schema of this node's Mnesia, but don't run with
-  # it. Mnesia only dials when it starts, and doesn't say if that fails.
+  # Warns about nodes that are *apart*: they are connected and in the schema of the local Mnesia,
+  # but Mnesia doesn't count them as running. Mnesia only tries to reach other nodes when it
+  # starts, and reports nothing if that fails.
   #
-  # This only reads what the local Mnesia knows. `:mnesia.system_info(:running_db_nodes)` would
-  # call all other nodes.
+  # The check only reads what the local Mnesia knows. It avoids
+  # `:mnesia.system_info(:running_db_nodes)`, which would call all other nodes.
 
   use GenServer
 
@@ -17,7 +18,7 @@ defmodule NativeGossip.Diagnosis.MnesiaWatch do
   # migrations.
   @grace_ms 40_000
 
-  @typedoc "For each node that is apart, the number of looks in a row that found it so."
+  @typedoc "For each node that is apart, the number of consecutive checks that found it apart."
   @type looks :: %{node => pos_integer}
 
   @spec start_link(Entry.t()) :: GenServer.on_start()
@@ -29,7 +30,10 @@ defmodule NativeGossip.Diagnosis.MnesiaWatch do
     for node <- Entry.note(entry, :mnesia_apart), node in apart(), do: event(node)
   end
 
-  @doc "Counts one more look. Also returns the nodes that have been apart for too long."
+  @doc """
+  Adds the result of one periodic check to the counts. Also returns the nodes that have been apart
+  for longer than the grace period.
+  """
   @spec count(looks, apart :: [node]) :: {looks, overdue :: [node]}
   def count(looks, apart) do
     looks = Map.new(apart, &{&1, Map.get(looks, &1, 0) + 1})
@@ -56,7 +60,7 @@ defmodule NativeGossip.Diagnosis.MnesiaWatch do
 
   defp apart do
     if Process.whereis(:mnesia_sup) do
-      # Mnesia exits if it is just starting or stopping.
+      # `:mnesia.table_info/2` exits if Mnesia is in the middle of starting or stopping.
       Otp.or_else([], fn ->
         absent = (schema(:disc_copies) ++ schema(:ram_copies)) -- schema(:where_to_write)
         Enum.filter(absent, &(&1 in Node.list(:connected)))

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Diagnosis.PortLookup do
   @moduledoc false
-  # The step of a probe that finds a node's port at its address. It speaks to epmd itself, to see
-  # how that fails.
+  # The step of a probe that finds a node's distribution port, once its address is known. It
+  # implements epmd's protocol itself, so that it can see exactly how a lookup fails.
 
   alias NativeGossip.Diagnosis.{Dialling, Tcp}
   alias NativeGossip.Topology.Deadline
@@ -17,7 +17,10 @@ defmodule NativeGossip.Diagnosis.PortLookup do
 
   @listed_names 8
 
-  @doc "Returns `:ok` with the port in the facts, or the obstacle."
+  @doc """
+  Returns `:ok` or the code of a finding, together with the facts. After `:ok`, they include the
+  port.
+  """
   @spec run(Dialling.t(), facts :: map) :: {atom, map}
   def run(_dialling, %{port: port} = facts) when port != nil, do: {:ok, facts}
 

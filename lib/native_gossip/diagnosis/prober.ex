@@ -1,6 +1,7 @@
 defmodule NativeGossip.Diagnosis.Prober do
   @moduledoc false
-  # Probes a peer when the core says that it is time, and logs the cause when that changes.
+  # Probes a peer whose connection fails, each time that the Rust core asks for a probe. It logs
+  # the cause that the probe found when that cause changes.
 
   use GenServer
 
@@ -60,9 +61,10 @@ defmodule NativeGossip.Diagnosis.Prober do
     {:noreply, %{state | log: Map.put(log, node, history)}}
   end
 
-  # A probe only explains connections that Erlang makes, and a custom `connect` may use another
-  # transport. It doesn't if `Witness` has recorded a failed attempt: Erlang dialled the node, or
-  # `connect` crashed, which a probe reports too.
+  # A probe can only explain connections that Erlang's distribution makes, and a custom `connect`
+  # function may use another transport. So with such a function, a peer is only probed if
+  # `Witness` has recorded a failed attempt. That record shows either that Erlang did dial the
+  # node, or that `connect` crashed, which a probe also reports.
   defp dialled_by_erlang?(entry, name) do
     Entry.uses_erlang?(entry) or Causes.get(name, :attempt) != nil
   end
@@ -104,7 +106,8 @@ defmodule NativeGossip.Diagnosis.Prober do
     # A problem that began during the probe is a new one, even if it is of the same kind.
     same_problem? = later.problem == before.problem and later.lasted_ms >= result.facts.took_ms
 
-    # `:connected` is no obstacle, and `:not_alive` has an event of its own.
+    # Two results aren't worth recording: `:connected` means that nothing is wrong, and
+    # `:not_alive` (this node has no name) is reported by a separate event.
     same_problem? and result.cause not in [:connected, :not_alive]
   end
 

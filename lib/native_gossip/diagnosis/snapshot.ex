@@ -9,8 +9,8 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   alias NativeGossip.Util.Address
 
   @typedoc """
-  `peers` is empty unless asked for. `early_faults` are those that the seeds have if they get no
-  more time.
+  `peers` is empty unless the caller asked for them (see `t:wanted/0`). `early_faults` are the
+  faults that the seeds would have without their grace period, for a node that is about to exit.
   """
   @type t :: %{
           status: Status.t(),
@@ -28,8 +28,12 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   @type reading :: %{wanted: wanted, status: map, peers: [map], hidden: [String.t()]}
 
   @typedoc """
-  With `:findings`, the status leaves out the repairs, for which `global` has to be asked.
-  `:causes` adds the peers to that, and `:peers` is everything.
+  How much a snapshot includes:
+
+    * `:findings`: the status without the state of the repairs, which takes a call to `global`
+    * `:causes`: the same, and the peers
+    * `:status`: the whole status
+    * `:peers`: the whole status, and the peers
   """
   @type wanted :: :findings | :causes | :status | :peers
 
@@ -52,8 +56,10 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     end
   end
 
-  # A name server may only give some of a name's records. So with a host name as a seed, a peer
-  # whose multicast never came only has to be heard while its address is among the seeds.
+  # A name server may return only some of a name's records, so a peer can drop out of the seeds
+  # while it is healthy. If its multicast has never arrived either, its heartbeats may then stop.
+  # So if a seed is a host name, such a peer only counts as `:fell_silent` while its address is
+  # among those of the seeds.
   defp without_uncalled(problems, seeds) do
     name_resolved? = Enum.any?(seeds, &(is_binary(&1.host) and &1.addresses != []))
     called = Enum.flat_map(seeds, & &1.addresses)
@@ -74,7 +80,10 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     end
   end
 
-  @doc "Runs in the process that serves the loop, so packets wait meanwhile."
+  @doc """
+  Reads the state of the Rust loop. This runs in the process that serves the loop, so no packets
+  are handled until it returns.
+  """
   @spec read(Native.t(), wanted) :: reading
   def read(native, wanted) do
     hidden = Enum.map(Node.list(:hidden), &Atom.to_string/1)

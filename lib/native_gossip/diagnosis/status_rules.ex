@@ -53,7 +53,8 @@ defmodule NativeGossip.Diagnosis.StatusRules do
     Finding.sort(if facts.alone?, do: add_alone(findings, status, setup), else: findings)
   end
 
-  # A loop without a name, such as the doctor's own, sends nothing to the seeds.
+  # Faults of multicast are harmless if the seeds work instead. That can't be assumed for a loop
+  # without a node name, such as the doctor's own, because it sends nothing to the seeds.
   defp fault_events(status, facts) do
     seeds_suffice? = facts.setup.seeds? and not facts.alone? and status.node != nil
     Enum.map(status.faults, &Event.fault(&1, seeds_suffice?))
@@ -65,7 +66,9 @@ defmodule NativeGossip.Diagnosis.StatusRules do
         Thresholds.recent?(last.ms, status.interval_ms)
       end)
 
-    # A name of the loopback has no twins, so only its refusals can say why the node is alone.
+    # Packets from a twin (another node with this node's name) are normally left to `of_twin/2`.
+    # But the core tracks no twins for a name like `a@127.0.0.1`, which means another node on each
+    # host. If such a node is alone, only the refused packets explain why, so they are all kept.
     all? = facts.alone? and Address.loopback_name?(status.node)
 
     for {cause, last} <- recent, all? or not from_twin?(cause, recent) do
@@ -74,9 +77,10 @@ defmodule NativeGossip.Diagnosis.StatusRules do
     end
   end
 
-  # A *twin* is another node with this node's name. The core knows whether it is still there, so
-  # `of_twin/2` reports it and its refused packets are left out. They include `:replayed`, because
-  # its first heartbeat may look like a recording.
+  # A *twin* is another node with this node's name. The core knows whether the twin is still
+  # there, and `of_twin/2` reports that, so the twin's refused packets need no finding. This
+  # includes packets from its host that were refused as `:replayed`, because a twin's first
+  # heartbeat may look like a recording.
   defp from_twin?(:twin, _last_refused), do: true
 
   defp from_twin?(:replayed, %{replayed: %{source: {host, _}}, twin: %{source: {host, _}}}) do
@@ -91,9 +95,9 @@ defmodule NativeGossip.Diagnosis.StatusRules do
     [Finding.new(:name_shared, [node: node], setup), Finding.new(:twin, twin, setup)]
   end
 
-  # `probe` is nil until a probe has looked for the cause. An unstable connection isn't reported
-  # before that: the core can't see who ends it, and it may only be `global` cutting a healthy one
-  # because of another pair.
+  # `probe` is nil until a probe has looked for the cause. If probes are enabled, an unstable
+  # connection isn't reported before then. The core can't see what ends the connection, and it may
+  # be a healthy one that `global` closes because two other nodes can't reach each other.
   defp of_connection(%{probe: nil, problem: :unstable}, %{probes?: true}), do: []
 
   defp of_connection(%{probe: nil, problem: :unstable, peer: %{name: name}}, facts) do
@@ -115,7 +119,8 @@ defmodule NativeGossip.Diagnosis.StatusRules do
     Finding.new(:lossy, [node: peer.name] ++ Thresholds.loss_facts(problem, peer.name), setup)
   end
 
-  # A peer whose multicast never came may have this host as its seed.
+  # `by_seeds?` selects the advice for heartbeats that arrive by unicast. That can apply even if
+  # this node has no seeds: a peer whose multicast has never arrived may list this host as a seed.
   defp of_heartbeats(%{problem: :fell_silent, peer: peer} = problem, setup) do
     by_seeds? = setup.seeds? or not problem.in_group
     Finding.new(:fell_silent, [node: peer.name, by_seeds?: by_seeds?], setup)
@@ -130,7 +135,10 @@ defmodule NativeGossip.Diagnosis.StatusRules do
   defp hidden_names(peers),
     do: if(Otp.hidden?(), do: ["#{node()}"], else: Enum.take(peers, @max_hidden))
 
-  @doc "The finding of a probe, unless it only follows from another one."
+  @doc """
+  Returns the finding of a probe in a list, or an empty list if the result is only a side effect
+  of another problem (see `side_effect?/2`).
+  """
   @spec of_probe(Probe.Result.t(), failing :: map, Setup.t()) :: [Finding.t()]
   def of_probe(result, failing, setup) do
     if side_effect?(result, failing), do: [], else: [Probe.finding(result, setup)]
@@ -158,9 +166,11 @@ defmodule NativeGossip.Diagnosis.StatusRules do
   end
 
   @doc """
-  The findings that most likely explain why nodes are missing. If the first one names a node, it
-  is enough. Otherwise it may be about a stranger's packets, so this returns the first finding
-  about the seeds and the first about anything else.
+  Returns the findings that most likely explain why nodes are missing.
+
+  If the most important finding names a node, only that one is returned. A finding without a node
+  is less certain, because it may be about packets from outside the cluster. The result then has
+  up to two findings: the first about the seeds, and the first about anything else.
   """
   @spec likeliest_causes([Finding.t()]) :: [Finding.t()]
   def likeliest_causes(findings) do

@@ -9,7 +9,8 @@ defmodule NativeGossip.Diagnosis.Steps do
   alias NativeGossip.Topology.{Deadline, Directory, Distribution}
   alias NativeGossip.Util.Address
 
-  # In ms. For the question whether a name has an address of the other family.
+  # In ms. If a host name doesn't resolve, a second lookup checks whether it has an address of the
+  # other IP family. This is the timeout of that lookup.
   @second_lookup_timeout 1_000
 
   @listed_addresses 8
@@ -34,8 +35,9 @@ defmodule NativeGossip.Diagnosis.Steps do
   # The epmd module that is in use, if a topology has the option `resolve`.
   defp resolver(dialling), do: if(Directory.resolving() == [], do: nil, else: dialling.epmd)
 
-  # What the node's heartbeats say about its addresses and its port. A doctor outside a node has
-  # heard that itself.
+  # Returns the node's *place*: the addresses and the port at which it can be dialled, according
+  # to its heartbeats. A doctor that runs without a topology has received the heartbeats itself,
+  # and passes the place in `heard`.
   defp place(%Dialling{heard: %{} = place}, _target), do: place
 
   defp place(%Dialling{epmd: NativeGossip.Epmd}, target) do
@@ -107,8 +109,9 @@ defmodule NativeGossip.Diagnosis.Steps do
   defp rank({_obstacle, %{address: address, heard_from: address}}), do: 1
   defp rank(_elsewhere), do: 2
 
-  # The heartbeats prove no address of the carrier's family, and the name didn't resolve at once.
-  # It may still, with more time.
+  # There is no address to try: the heartbeats prove none in the IP family that the distribution
+  # uses, and the quick lookup of the host name failed. The name server may only be slow, so this
+  # repeats the lookup with the probe's full timeout.
   defp walk_without_candidates(node, dialling, facts, target, place) do
     case Deadline.within(facts.timeout_ms, fn -> :inet.getaddrs(target.host, target.family) end) do
       {:ok, addresses} -> walk_from_address(node, dialling, put_addresses(facts, addresses))
@@ -118,14 +121,14 @@ defmodule NativeGossip.Diagnosis.Steps do
 
   defp explain_place(facts, place) do
     cond do
-      # They are all of the other family.
+      # The heartbeats do prove addresses, but all of them are of the other IP family.
       place.addresses != [] -> {:family, facts}
       signed_from_link_local?(place) -> {:family, %{facts | link_local_only?: true}}
       true -> explain_name(facts)
     end
   end
 
-  # Only signed heartbeats name a port.
+  # Only signed heartbeats include a port, so a port other than 0 shows that they are signed.
   defp signed_from_link_local?(%{source: source, port: port}) do
     source != nil and port != 0 and Address.link_local?(source)
   end

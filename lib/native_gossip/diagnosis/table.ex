@@ -1,9 +1,11 @@
 defmodule NativeGossip.Diagnosis.Table do
   @moduledoc false
-  # Every finding: its code, its level, what was seen, and what to do on a node that nothing is
-  # known about. `Template` fills in the names in braces. A row names a cause only if there is
-  # proof. Findings of one level are reported in this order, so that causes come before their
-  # effects.
+  # The table of all findings. Each row has a code, a level, a sentence about what was seen, and
+  # the advice that applies if nothing is known about the node's setup. `Template` fills in the
+  # names in braces.
+  #
+  # A sentence only names a cause if there is proof of it. Findings of the same level are reported
+  # in the order of these rows, which puts causes before their effects.
 
   import NativeGossip.Diagnosis.Caveats
 
@@ -357,7 +359,8 @@ defmodule NativeGossip.Diagnosis.Table do
   def seen(code), do: elem(row(code), 2)
 
   @doc """
-  What to do in general, with names in braces. `Advice` knows better for some facts and setups.
+  The general advice for a code, with its names in braces not yet filled in. `Advice` replaces it
+  with more specific advice for some facts and setups.
   """
   @spec fix(code :: atom) :: String.t()
   def fix(code), do: elem(row(code), 3)

@@ -38,7 +38,7 @@ defmodule NativeGossip.Diagnosis.Template do
 
   defp reason(text) when is_binary(text), do: text |> String.split() |> Enum.join(" ")
 
-  # Erlang's resolver doesn't tell these two apart.
+  # Erlang's resolver returns `:nxdomain` in both of these cases.
   defp reason(:nxdomain), do: "the name is unknown, or no name server answers"
   defp reason(:other_family), do: "it only has addresses of the other IP family"
 

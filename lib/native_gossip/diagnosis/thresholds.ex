@@ -1,7 +1,8 @@
 defmodule NativeGossip.Diagnosis.Thresholds do
   @moduledoc false
-  # The core's thresholds (`Silence` and `Link`), for facts that it doesn't judge itself, such as
-  # those of other nodes.
+  # When a peer counts as silent, and when a link counts as lossy. These are copies of the Rust
+  # core's thresholds (in `Silence` and `Link`). They are for data that the core doesn't judge
+  # itself, such as what other nodes report.
 
   @silent_intervals 6
   @shortest_silence_ms 30_000

@@ -10,12 +10,13 @@ defmodule NativeGossip.Diagnosis.Witness do
   alias NativeGossip.Otp
   alias NativeGossip.Topology.Connector
 
-  # If two nodes dial each other, only one attempt gives the cause. So for this long, a vaguer
-  # reason doesn't replace it.
+  # If two nodes dial each other at once, only one of the two attempts fails with a reason that
+  # proves the cause. So for this long after a proven cause, a vaguer reason doesn't replace it.
   @crossing_ms 10_000
 
-  # In ms. The pauses between looks for the process that sets up a connection. It starts at once
-  # unless net_kernel is busy.
+  # In ms. To learn why an attempt fails, the observer has to find the process that sets up the
+  # connection. That process starts at once unless net_kernel is busy, so the observer polls for
+  # it, with these pauses.
   @pauses [0, 0, 0, 0, 1, 1, 2, 3, 5, 8, 13, 21]
 
   @cookie {:cookie, "challenge reply rejected"}
@@ -24,9 +25,12 @@ defmodule NativeGossip.Diagnosis.Witness do
   def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
 
   @doc """
-  The two nodes whose lost connection made `global` disconnect us from `node`, or nil if there was
-  no such loss lately. The log line of `global` only names the node that it disconnects, so this
-  reads its table of losses.
+  When two nodes lose their connection, `global` disconnects other nodes from them to prevent
+  overlapping partitions. This returns the pair that made it disconnect us from `node`, or nil if
+  no such loss was reported within `max_age_ms`.
+
+  The log line of `global` only names the node that it disconnects, so this reads its table of
+  lost connections.
   """
   @spec pair_apart(node, max_age_ms :: integer) :: [node] | nil
   def pair_apart(node, max_age_ms) do
@@ -100,8 +104,9 @@ defmodule NativeGossip.Diagnosis.Witness do
   end
 
   defp await_setup(node, caller) do
-    # Only called to wait for net_kernel: it answers after the requests before this one, which
-    # soon include the attempt.
+    # The result isn't needed. net_kernel handles requests in order, so when this call returns, it
+    # has handled all earlier ones. The caller's request to connect is among them, either now or
+    # on one of the next polls.
     _ = :net_kernel.get_state()
 
     case Otp.owner(node) do
