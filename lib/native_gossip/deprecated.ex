@@ -1,5 +1,6 @@
-# Names from before `NativeGossip.Finding`, which programs may still use. Today's modules only
-# delegate to this file.
+# Deprecated modules, functions and fields that predate `NativeGossip.Finding`, and that programs
+# may still use. Their implementation is all in this file, and the current modules only delegate
+# to it.
 
 defmodule NativeGossip.Deprecated do
   @moduledoc false
@@ -143,7 +144,7 @@ defmodule NativeGossip.Doctor.Kind do
   def of(code) do
     case Enum.find(@kinds, fn {_kind, {_expected, codes}} -> code in codes end) do
       {kind, {expected, _codes}} -> {kind, expected}
-      # A newer finding is its own kind.
+      # A code that none of the deprecated kinds covers is used as the kind.
       nil -> {code, "this isn't found"}
     end
   end

@@ -1,13 +1,14 @@
 defmodule NativeGossip.Doctor.Exchange do
   @moduledoc false
-  # The doctor's test packets. One doctor asks by multicast and by unicast, and another answers
-  # which of them arrived.
+  # The doctor's test packets. One doctor sends questions by multicast and by unicast, and a
+  # doctor on another host answers which of them arrived.
   #
-  # A packet is a heartbeat without a node, and has the length of a sealed one. So every strategy
-  # ignores it, including the stock one.
+  # A test packet has the format of a heartbeat, but no node name in it, and its length is valid
+  # for an encrypted heartbeat. So every strategy ignores it, including the stock one.
   #
-  # An answer is no longer than its question, so it can't amplify an attack. It comes from the
-  # topology's port, so a firewall that lets the question out lets it in.
+  # An answer is no longer than its question, so it can't amplify an attack. It is sent from the
+  # topology's port, to which the question went. A firewall that let the question out therefore
+  # lets the answer in.
 
   alias NativeGossip.{Options, Status}
   alias NativeGossip.Doctor.TestSocket
@@ -43,12 +44,13 @@ defmodule NativeGossip.Doctor.Exchange do
         }
 
   @doc """
-  Sends a packet to the group with a TTL of 0, so that only this host gets it. A broadcast reaches
-  the LAN.
+  Sends a test packet that should arrive back at this host. It goes to the group with a TTL of 0,
+  so other hosts don't get it. With `broadcast_only` it is a broadcast, which does reach the LAN.
   """
   @spec send_to_self(Options.t(), Status.membership()) :: :ok | {:unsent, term} | :untested
   def send_to_self(options, interface) do
-    # Whether Windows returns such a packet is unknown, so silence would prove nothing there.
+    # It is unknown whether Windows delivers such a packet to its own host. A missing packet would
+    # prove nothing there, so the test is skipped.
     with {:unix, _os} <- :os.type(),
          {:ok, socket} <- TestSocket.open(%{options | multicast_ttl: 0}) do
       sent = TestSocket.send_to_group(socket, encode(@echo, <<0::128>>), options, interface)
@@ -119,8 +121,8 @@ defmodule NativeGossip.Doctor.Exchange do
     %{result | arrived: unicast ++ multicast, received: length(rounds), missing: gaps(rounds)}
   end
 
-  # Every doctor in the group answers the multicast question, so that answer only counts from the
-  # right host.
+  # Every answering doctor in the group replies to the multicast question. So that reply only
+  # counts if it comes from the host that is being tested.
   defp got_multicast?(%{kind: @got_group} = answer, address), do: answer.address == address
   defp got_multicast?(answer, _address), do: answer.kind == @got_both
 

@@ -10,7 +10,8 @@ defmodule NativeGossip.Doctor.Findings do
 
   @of_connections [:not_connected | Table.codes(:connection)]
 
-  # Silence and unreadable packets prove nothing unless the doctor has the nodes' config.
+  # A doctor that lacks the nodes' config may listen on the wrong port, or with the wrong secret
+  # or label. It would then get these findings even in a healthy cluster.
   @need_config [:alone, :malformed, :unsigned, :cluster]
 
   @doc "Returns the findings that keep nodes from meeting, and the notes that don't."
@@ -65,7 +66,8 @@ defmodule NativeGossip.Doctor.Findings do
 
   defp local?(peer), do: peer.address != nil and Address.local?(peer.address)
 
-  # Packets with another secret are only harmless if this host has peers.
+  # Refused packets from another cluster are only a note if this host has peers. If it has none,
+  # they may come from its own cluster, with a secret that doesn't match.
   defp note?(finding, alone?) do
     StatusRules.advice?(finding) or (not alone? and of_other_cluster?(finding))
   end
@@ -125,8 +127,8 @@ defmodule NativeGossip.Doctor.Findings do
     [{:send_by, details}]
   end
 
-  # Not every system returns a broadcast to its sender, so a missing echo is harmless if other
-  # hosts are heard.
+  # Not every OS delivers a broadcast back to its sender. So if the doctor's own broadcast doesn't
+  # arrive, that is harmless as long as other hosts are heard.
   defp of_interface(%{echo: :unheard} = interface, {group, _port}, hears_other_hosts?) do
     # With `broadcast_only`, `Examination` gives the interface the target's address.
     broadcast? = interface.address == group
@@ -174,8 +176,9 @@ defmodule NativeGossip.Doctor.Findings do
     |> Enum.flat_map(&StatusRules.of_probe(&1, facts.failing, facts.setup))
   end
 
-  # A VM without a name doesn't know the nodes' flags. They may all use TLS, or all run without
-  # epmd, so these causes prove nothing.
+  # If the doctor doesn't run on a node, it doesn't know the nodes' VM flags. A probe may then
+  # find that a node uses TLS or has no epmd, but that is no problem if all nodes are set up that
+  # way.
   defp uncertain_causes(%{ours: nil} = facts) do
     if runs_without_epmd?(facts), do: [:tls_there, :epmd_refused], else: [:tls_there]
   end

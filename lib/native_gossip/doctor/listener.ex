@@ -1,8 +1,8 @@
 defmodule NativeGossip.Doctor.Listener do
   @moduledoc false
-  # How the doctor hears heartbeats: through the running topology, or else with a loop of its own.
-  # That loop has no name, so it hears like a node but sends nothing. It closes with the process
-  # that opened it.
+  # Receives heartbeats for the doctor, through the running topology if there is one. Otherwise it
+  # opens a Rust loop of its own. That loop has no node name, so it receives like a node but sends
+  # nothing. It closes when the process that opened it exits.
 
   alias NativeGossip.{Native, Status}
   alias NativeGossip.Diagnosis.Snapshot
@@ -12,7 +12,7 @@ defmodule NativeGossip.Doctor.Listener do
 
   @opaque t :: {:running, Entry.t()} | {:own, Native.t(), Plan.t(), seeds :: [map]}
 
-  @typedoc "Whether a packet that this host sent came back to it."
+  @typedoc "Whether a packet that this host sent to the group arrived back at its own socket."
   @type echo :: :heard | :unheard | :untested | {:unsent, reason :: term}
 
   # In ms.
@@ -47,8 +47,9 @@ defmodule NativeGossip.Doctor.Listener do
     }
   end
 
-  # Only one socket on a port gets a unicast packet. Bound to the group, the doctor takes none
-  # from this host's nodes.
+  # If several sockets share a port, only one of them gets each unicast packet. So on Unix, with
+  # IPv4 multicast and the default `if_addr`, the doctor binds its socket to the group's address.
+  # It then can't take unicast packets away from the nodes on this host.
   defp bind_to_group(options) do
     unix? = match?({:unix, _name}, :os.type())
 
@@ -105,8 +106,9 @@ defmodule NativeGossip.Doctor.Listener do
   end
 
   @doc """
-  Where a node with `resolve` would dial a peer. A probe finds that out by itself if the topology
-  runs.
+  Returns the addresses and the port at which a node with the option `resolve` would dial a peer.
+  Returns nil if the doctor listens through a running topology, because a probe then asks that
+  topology itself.
   """
   @spec place(t, name :: String.t()) :: Native.place() | nil
   def place({:own, native, %Plan{options: %{resolve: true}}, _seeds}, name) do

@@ -24,8 +24,9 @@ defmodule NativeGossip.Doctor.Plan do
   defstruct @enforce_keys
 
   @typedoc """
-  `running` is set if the doctor can listen through that topology. `guessed?` means that it has no
-  config at all.
+  `running` is the entry of the running topology that the doctor listens through, or nil if it
+  needs a socket of its own. `guessed?` is true if the doctor found no config and was given none,
+  so that it uses the default options.
   """
   @type t :: %__MODULE__{
           topology: term,
@@ -111,7 +112,8 @@ defmodule NativeGossip.Doctor.Plan do
     [%{name: name, config: spec[:config], entry: nil}]
   end
 
-  # An entry has no secret, but the strategy's supervisor still has the whole config.
+  # A topology's `Entry` doesn't store the secret, so this reads the full config from the
+  # strategy's child spec, which its supervisor keeps.
   defp running_topologies do
     Enum.flat_map(Directory.all(), fn entry ->
       case Directory.child(entry) do

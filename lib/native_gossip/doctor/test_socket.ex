@@ -84,7 +84,10 @@ defmodule NativeGossip.Doctor.TestSocket do
     end
   end
 
-  @doc "Sends to the source of a packet. That includes the zone of a link-local address."
+  @doc """
+  Sends a reply to the source of a packet, as `stream/2` gave it. Unlike an address tuple, that
+  source includes the zone that a link-local address needs.
+  """
   @spec reply(t, binary, source :: :socket.sockaddr()) :: result
   def reply(socket, packet, source), do: :socket.sendto(socket, packet, source)
 
