@@ -83,7 +83,8 @@ defmodule NativeGossip.ClusterMap.Answer do
     })
   end
 
-  # `Await` may hold up the start of the topology itself.
+  # The topology isn't running. That may be because `Await` blocks the application's start before
+  # the topology has started, which is still worth a finding.
   defp findings([]), do: HeldStart.findings(Setup.of_node())
   defp findings(statuses), do: Enum.flat_map(statuses, & &1.findings)
 
@@ -104,8 +105,9 @@ defmodule NativeGossip.ClusterMap.Answer do
   end
 
   @doc """
-  The parts of a node's setup that a comparison's advice depends on. `like` fills in what an older
-  version leaves out.
+  Returns the parts of a node's setup that are needed to word the advice for findings of
+  `Comparison`. If the node didn't answer, this returns `like`. If it runs an older version that
+  doesn't send its port or whether it has seeds, those are taken from `like`.
   """
   @spec setup(t | nil, like :: Setup.t()) :: Setup.t()
   def setup(nil, like), do: like

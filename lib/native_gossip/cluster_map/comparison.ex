@@ -1,7 +1,7 @@
 defmodule NativeGossip.ClusterMap.Comparison do
   @moduledoc false
-  # The findings that no single node can have: which nodes don't hear each other, and which didn't
-  # answer.
+  # The findings that only appear when the answers of all nodes are compared: which nodes don't
+  # hear each other, and which didn't answer.
   #
   # A pair is *deaf* if `from` gets no heartbeats from `to`, although `to` is known to send them.
 
@@ -13,8 +13,8 @@ defmodule NativeGossip.ClusterMap.Comparison do
   @type observation :: {atom, keyword}
 
   @doc """
-  Has one finding per node rather than per pair: a cluster that is split in half has thousands of
-  deaf pairs.
+  Returns the findings about nodes that don't hear each other. They are grouped by node rather
+  than listed by pair, because a cluster that is split in half has thousands of deaf pairs.
   """
   @spec of_hearing([HearingMatrix.t()]) :: [observation]
   def of_hearing(pairs) do
@@ -58,8 +58,8 @@ defmodule NativeGossip.ClusterMap.Comparison do
     end)
   end
 
-  # The code depends on the opposite direction. If that is deaf too, one of the two pairs is
-  # enough.
+  # The code of a deaf pair depends on whether heartbeats pass in the opposite direction. If both
+  # directions are deaf, only one of the two pairs is reported.
   defp code(_pair, :heard), do: :one_way
   defp code(pair, :deaf) when pair.from < pair.to, do: :apart
   defp code(_pair, :deaf), do: :duplicate

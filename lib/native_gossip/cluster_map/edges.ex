@@ -14,7 +14,8 @@ defmodule NativeGossip.ClusterMap.Edges do
         }
 
   @doc """
-  Leaves out nodes that are gone. A link is `:unknown` if neither node reported its connections.
+  Returns an edge for each pair of these nodes, except for nodes that are gone. Its state is
+  `:unknown` if neither node reported its connections.
   """
   @spec between(ClusterMap.t(), [ClusterMap.node_map()]) :: [t]
   def between(map, nodes) do

@@ -43,8 +43,8 @@ defmodule NativeGossip.ClusterMap.Findings do
     |> Finding.sort()
   end
 
-  # The advice is for the node that doesn't hear or answer. It is probably set up like the one
-  # that asks.
+  # The advice has to fit the setup of the node that the finding is about. If that node didn't
+  # report its setup, assume that it is set up like the node that asked for the map.
   defp to_finding({code, facts}, answers, asker) do
     usual = Answer.setup(answers[asker], %Setup{})
     Finding.new(code, facts, Answer.setup(answers[facts[:node]], usual))
@@ -89,9 +89,12 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   defp superseded?(_finding, _pairs, _present), do: false
 
-  # A finding `:kept_apart` names two nodes, one of which has lost the other. Both are at fault if
-  # they can't reach each other. But a node that keeps restarting causes the same finding, with
-  # each of its healthy peers as the second node.
+  # Decides which nodes to blame for each `:kept_apart` finding. Such a finding names two nodes,
+  # one of which lost its connection to the other. If they can't reach each other, both are at
+  # fault.
+  #
+  # But a node that keeps restarting causes the same finding, paired with each of its healthy
+  # peers. So if one of the two appears in more pairs than the other, only that node is blamed.
   defp blame_pairs(findings, nodes) do
     pairs = for %{code: :kept_apart, nodes: [_, _] = pair} <- findings, uniq: true, do: pair
     counts = pairs |> Enum.concat() |> Enum.frequencies()
@@ -118,8 +121,9 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   ## What the comparison shows
 
-  # Whether a node's own finding already covers this one: `global` names the same pair, or the
-  # host has a fault.
+  # Whether a finding that a node reported already explains this finding of the comparison. It
+  # does if `global` keeps the same two nodes apart, or if the nodes involved have a fault on
+  # their host.
   defp explained?(%{code: :apart, nodes: pair}, reported) do
     Enum.any?(reported, &(&1.code == :kept_apart and &1.nodes == pair))
   end
@@ -128,8 +132,10 @@ defmodule NativeGossip.ClusterMap.Findings do
     Enum.any?(reported, &(&1.code in Table.codes(:host) and nodes -- &1.faulty == []))
   end
 
-  # With one common seed, it is normal that nodes don't hear each other. They only stay apart if a
-  # flag keeps `global` from dialling, so that comes before firewalls and switches.
+  # Nodes that only share a seed don't hear each other, which is normal: `global` connects them
+  # anyway. They only stay apart if a kernel flag such as `connect_all false` prevents that. So if
+  # one of the nodes reports such a flag, its advice replaces the one about firewalls and
+  # switches.
   defp blame_flag(%{code: code, nodes: names} = finding, answers) when code in @of_unmet_nodes do
     flags =
       for name <- names,

@@ -49,8 +49,8 @@ defmodule NativeGossip.ClusterMap.HearingMatrix do
   def hears?(node, name), do: Thresholds.recent?(node.hears[name][:heard_ms], node.interval_ms)
 
   @doc """
-  The links of a node whose peers run: they were heard lately, and have neither left nor gone down
-  since.
+  Keeps the links to peers that are still running: those that were heard recently, and have
+  neither left nor gone down since.
   """
   @spec live_links(links :: Enumerable.t(), interval_ms :: integer | nil) :: [map]
   def live_links(links, interval_ms) do

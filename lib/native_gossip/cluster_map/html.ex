@@ -69,7 +69,8 @@ defmodule NativeGossip.ClusterMap.Html do
     ])
   end
 
-  # The names behind the picture's numbers. Nodes that need attention come first.
+  # The picture only numbers its nodes, and this legend gives the name for each number. Nodes that
+  # need attention come first.
   defp legend(map, nodes) do
     entries =
       for {node, number} <- Enum.with_index(nodes, 1) do

@@ -1,6 +1,7 @@
 defmodule NativeGossip.ClusterMap.Nodes do
   @moduledoc false
-  # The nodes of a map: those that were asked, and those that their answers mention.
+  # The nodes of a map: those that were asked, and those that only appear in the answers of
+  # others.
 
   alias NativeGossip.ClusterMap
   alias NativeGossip.ClusterMap.{Answer, HearingMatrix, Survey}

@@ -6,7 +6,8 @@ defmodule NativeGossip.ClusterMap.Outline do
 
   alias NativeGossip.ClusterMap
 
-  # The tables of this many nodes' peers have 40,000 rows, which browsers still open.
+  # The most nodes to show. The HTML has a table of peers for each node, so 200 nodes make 40,000
+  # rows, which browsers can still open.
   @drawn 200
 
   # Findings shown for each code. The JSON has all.
@@ -49,7 +50,7 @@ defmodule NativeGossip.ClusterMap.Outline do
     )
   end
 
-  @doc "How a node is, and what to say next to its name."
+  @doc "Returns a node's condition, and the remark to show next to its name."
   @spec condition(ClusterMap.t(), ClusterMap.node_map()) ::
           {:healthy | :faulty | :lost | :unknown, String.t()}
   def condition(map, node) do

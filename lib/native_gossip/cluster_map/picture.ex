@@ -8,7 +8,8 @@ defmodule NativeGossip.ClusterMap.Picture do
   alias NativeGossip.ClusterMap
   alias NativeGossip.ClusterMap.{Edges, Outline}
 
-  # With more faulty links, labels would hide each other, so the links only get tooltips.
+  # The most faulty links that get a text label. With more of them, the labels would overlap, so
+  # the links only get tooltips.
   @max_labels 4
 
   @margin 20
@@ -70,7 +71,7 @@ defmodule NativeGossip.ClusterMap.Picture do
     "#{-half_width} #{-half_height} #{2 * half_width} #{2 * half_height}"
   end
 
-  # One path for all of them: 200 nodes have 20,000 edges.
+  # Draws all edges of one state as a single SVG path, because 200 nodes have 20,000 edges.
   defp faint_edges([], _state, _points), do: []
 
   defp faint_edges(edges, state, points) do

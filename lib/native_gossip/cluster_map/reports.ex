@@ -1,10 +1,10 @@
 defmodule NativeGossip.ClusterMap.Reports do
   @moduledoc false
-  # Merges the findings that the nodes report, so that one fault is one finding, at the node that
-  # has it.
+  # Merges the findings that the nodes report. Several nodes often see the same fault, and the map
+  # shows it as one finding that blames the node with the fault.
   #
-  # A report about exactly one other node concerns the *link* between the two. Its other end may
-  # report the same problem.
+  # A report about exactly one other node concerns the *link* between the two. The node at the
+  # other end may report the same problem.
 
   alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Output.Words
@@ -41,8 +41,8 @@ defmodule NativeGossip.ClusterMap.Reports do
 
   defp subjects({_reporter, finding} = report), do: [finding.nodes, link(report)]
 
-  # Nodes that see the same may give different advice, which depends on their setup and their
-  # version.
+  # Merges reports that are equal apart from their advice. The advice is ignored because it
+  # depends on the setup and the version of the node that reports.
   defp merge_identical(reports) do
     reports
     |> Enum.group_by(fn {_reporter, finding} -> Map.delete(finding, :fix) end)
@@ -70,8 +70,9 @@ defmodule NativeGossip.ClusterMap.Reports do
     |> Enum.map(fn {suspects, reports} -> combine(reports, suspects) end)
   end
 
-  # A problem on several links of one node is that node's. With only one link, either end may have
-  # it.
+  # Returns the nodes that may be causing a link's problem. If a node has the same problem on
+  # several of its links, it is the suspect. If only this link has the problem, both ends are
+  # suspects.
   defp suspects({reporter, %{nodes: [other]}} = report, links_per_node) do
     cond do
       links_per_node[reporter] > links_per_node[other] -> [reporter]
@@ -95,8 +96,9 @@ defmodule NativeGossip.ClusterMap.Reports do
     })
   end
 
-  # If the reporter is the faulty node, the example names only one of its peers, so the sentence
-  # counts the others.
+  # `example` is the finding that stands for all merged ones. If the node that reported it is
+  # itself at fault, its text only names one of the affected peers, so the number of the others is
+  # appended.
   defp seen(example, faulty, _nodes) when faulty in [[], example.nodes], do: example.seen
 
   defp seen(example, _faulty_reporter, nodes) do

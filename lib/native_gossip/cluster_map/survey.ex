@@ -7,7 +7,8 @@ defmodule NativeGossip.ClusterMap.Survey do
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.Directory
 
-  # The answers grow with the square of this: 512 nodes have 262,144 links.
+  # The most nodes to ask. Each node lists all its peers, so the total size of the answers is
+  # quadratic: 512 nodes report 262,144 links.
   @max_nodes 512
 
   @type reply :: %{
@@ -27,8 +28,8 @@ defmodule NativeGossip.ClusterMap.Survey do
 
   @spec take(topology :: atom | pid, timeout_ms :: pos_integer) :: t
   def take(name_or_pid, timeout) do
-    # A topology may run twice. `find!/1` is only called for its error, which lists those that
-    # run.
+    # `find!/1` raises if a topology runs twice, which is fine for a map, so `find/1` comes first.
+    # If that finds nothing, `find!/1` raises an error that lists the running topologies.
     %{topology: topology} = Directory.find(name_or_pid) || Directory.find!(name_or_pid)
     {asked, unasked} = Enum.split([node() | Enum.sort(Node.list(:connected))], @max_nodes)
 
@@ -41,7 +42,8 @@ defmodule NativeGossip.ClusterMap.Survey do
     }
   end
 
-  # A task each, because sending to a node with a full buffer blocks.
+  # Each node is asked in its own task, because sending to a node blocks if the buffer of its
+  # connection is full.
   defp ask_all(nodes, topology, timeout) do
     nodes
     |> Task.async_stream(&ask(&1, topology),

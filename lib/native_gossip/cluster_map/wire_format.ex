@@ -1,12 +1,15 @@
 defmodule NativeGossip.ClusterMap.WireFormat do
   @moduledoc false
   # Writes and reads the data that nodes of different versions exchange. It contains only maps
-  # with string keys, lists, strings and numbers. A reader ignores unknown keys, and treats a
-  # value of the wrong type as missing.
+  # with string keys, lists, strings, numbers and booleans. A reader ignores unknown keys, and
+  # treats a value of the wrong type as missing.
 
   alias NativeGossip.Diagnosis.Table
 
-  @typedoc "A record in a list is dropped unless it has its first field."
+  @typedoc """
+  The type of a value. When a list of records is read, records that lack their first field are
+  dropped.
+  """
   @type t ::
           :string
           | :integer
@@ -43,8 +46,9 @@ defmodule NativeGossip.ClusterMap.WireFormat do
   def write(_number_or_boolean, value), do: value
 
   @doc """
-  A missing value becomes nil, or else an empty list, 0, false, the code `:fault` or the level
-  `:warning`.
+  Reads a value of the given type. A missing or invalid value becomes `[]` for a list, 0 for a
+  count, false for a boolean, `:fault` for a code, `:warning` for a level, and nil otherwise. A
+  missing optional value is always nil.
   """
   @spec read(t, term) :: term
   def read({:record, fields}, %{} = given) do
