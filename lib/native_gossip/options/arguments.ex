@@ -46,7 +46,9 @@ defmodule NativeGossip.Options.Arguments do
   defp shown(_name, value), do: Redacted.show(value)
 
   @doc """
-  Parses a command line. An unknown flag is reported before its value, which may be a secret.
+  Parses a command line, and raises if it is invalid. The value after an unknown flag is parsed as
+  a stray argument, and may be a secret. So the error names the unknown flag rather than that
+  argument.
   """
   @spec parse!([String.t()], switches :: keyword) :: keyword
   def parse!(arguments, switches) do
@@ -58,7 +60,9 @@ defmodule NativeGossip.Options.Arguments do
     end
   end
 
-  # Without quotes, the shell splits a value at its spaces, and the rest arrives as an argument.
+  # If a value isn't quoted, the shell splits it at its spaces, and the rest arrives as stray
+  # arguments. With these flags, such an argument may be part of a secret, so the error doesn't
+  # show it.
   defp unexpected(argument, flags) do
     case Enum.find(Keyword.keys(flags), &(&1 in [:child, :secret, :cookie])) do
       nil -> "unexpected argument: #{argument}"

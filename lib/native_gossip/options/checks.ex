@@ -46,9 +46,10 @@ defmodule NativeGossip.Options.Checks do
 
   defp wrong_target(_options), do: []
 
-  # A topology has one socket, so all addresses must be of one family. A link-local address needs
-  # a zone, which a tuple can't hold. It is only valid in `multicast_if`, where it identifies an
-  # interface of this host without one.
+  # A topology has one socket, so all addresses must be of the same IP family.
+  #
+  # A link-local address needs a zone, which an address tuple can't hold. So it is only accepted
+  # in `multicast_if`, where it identifies one of this host's interfaces and needs no zone.
   defp wrong_address({name, address}, group) do
     cond do
       Address.family(address) != Address.family(group) ->
@@ -135,8 +136,8 @@ defmodule NativeGossip.Options.Checks do
   end
 
   @doc """
-  Whether this is `$(command)`, a command in backticks or `$VARIABLE`, which an env file leaves as
-  they are.
+  Whether the text is `$(command)`, a command in backticks or `$VARIABLE`. An env file doesn't
+  expand these as a shell does, so the literal text ends up as the secret or the cookie.
   """
   @spec unexpanded?(String.t()) :: boolean
   def unexpanded?(text), do: text =~ ~r/\A\s*["']?(\$\(.+\)|`.+`|\$\{.+\}|\$[A-Z_]+)["']?\s*\z/
@@ -172,8 +173,9 @@ defmodule NativeGossip.Options.Checks do
     end
   end
 
-  # Pods on one host find each other by multicast, so nothing else would show that the other hosts
-  # are missing.
+  # On Kubernetes, pods on the same host find each other by multicast even without seeds. The
+  # cluster then seems to work, and only this warning shows that pods on other hosts may be
+  # missing.
   defp no_seeds(options) do
     in_pod? = System.get_env("KUBERNETES_SERVICE_HOST") != nil
 
@@ -184,7 +186,8 @@ defmodule NativeGossip.Options.Checks do
     end
   end
 
-  # Nodes that only hear a seed rely on `global` to dial each other.
+  # Two nodes that both hear a seed, but not each other, rely on `global` to connect them. These
+  # kernel settings prevent that.
   defp no_introductions(%{seeds: []}), do: []
 
   defp no_introductions(_options) do

@@ -6,7 +6,8 @@ defmodule NativeGossip.Options.Child do
   alias NativeGossip.Options.{Arguments, Release, Schema}
   alias NativeGossip.Util.Address
 
-  # Without a secret, these would reach other hosts or stop the start, so they are dropped.
+  # Without a secret, the child only looks for nodes on this host. It then drops these options,
+  # because they would either reach other hosts or, lacking a secret, make the start fail.
   @ignored_without_secret [
     :multicast_if,
     :multicast_addr,
@@ -36,7 +37,8 @@ defmodule NativeGossip.Options.Child do
     Arguments.validate_callbacks!(of_libcluster, topology)
     config = if given[:secret] == nil, do: for_this_host(given), else: for_the_network(given)
 
-    # Tests, Mix tasks and `eval` have no name, and need none.
+    # By default, only a release that runs as a server, with a secret, warns if the node has no
+    # name. Tests, Mix tasks and `eval` normally run without a name, and don't need one.
     needs_name? = given[:secret] != nil and Release.server?()
     {topology, [config: Keyword.put_new(config, :warn_unnamed, needs_name?)] ++ of_libcluster}
   end
@@ -57,8 +59,9 @@ defmodule NativeGossip.Options.Child do
     end
   end
 
-  # This key isn't an option. `Options.Checks` reads it, and raises the finding `local_only` from
-  # an info to a warning.
+  # Adds a marker to the config if the secret seems to have been forgotten. The marker isn't an
+  # option. `Options.Checks` reads it, and reports the finding `local_only` as a warning instead
+  # of an info.
   defp warning_mark(given) do
     names_loopback? = Address.only_loopback?(List.wrap(Schema.peek(given, :multicast_if)))
 
@@ -96,8 +99,9 @@ defmodule NativeGossip.Options.Child do
   end
 
   defp multicast_defaults(given) do
-    # A group of its own keeps a cluster apart from others, and a TTL of 0 keeps it on its host.
-    # Broadcasts would defeat both, so the fallback stays off then.
+    # Users choose their own multicast group to separate a cluster from others, and a TTL of 0 to
+    # keep it on one host. Broadcasts would defeat both, so the fallback is off by default in
+    # those cases.
     fallback? = given[:multicast_addr] == nil and Schema.peek(given, :multicast_ttl) != 0
     [multicast_if: :all, broadcast_fallback: fallback?, warn_interfaces: false]
   end

@@ -6,7 +6,8 @@ defmodule NativeGossip.Options.Enabled do
   alias NativeGossip.Output.Log
 
   @doc """
-  Like an option, the setting may be text. It is nil if it comes from a variable that isn't set.
+  Whether discovery is enabled. Like an option, the setting may be text from an environment
+  variable. If that variable isn't set, the setting is nil, which counts as enabled.
   """
   @spec enabled?(setting :: term) :: boolean
   def enabled?(setting \\ Application.get_env(:native_gossip, :enabled)) do

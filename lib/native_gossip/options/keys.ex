@@ -9,8 +9,8 @@ defmodule NativeGossip.Options.Keys do
   @protective [:secret, :authentication, :allow, :cluster, :seal]
 
   @doc """
-  The first unknown key that was probably meant to protect the cluster, with the option that it
-  resembles.
+  Finds an unknown key that looks like a misspelling of an option that protects the cluster, such
+  as `secret`, while that option isn't set. Returns the first such key and the option, or nil.
   """
   @spec near_miss(keyword, known :: [atom]) :: {key :: atom, option :: atom} | nil
   def near_miss(config, known) do

@@ -3,9 +3,9 @@ defmodule NativeGossip.Options.Redacted do
   # Keeps the secret out of error messages, and out of the child specs that supervisors store.
   #
   # A supervisor shows its child specs in its state and in the error of a failed start. So the
-  # child `NativeGossip` wraps its options in this struct, which `inspect/1` doesn't open, and
-  # names this module as the one that starts it. A closure would hide them too, but a hot upgrade
-  # breaks it.
+  # child `NativeGossip` wraps its options in this struct, whose `Inspect` implementation hides
+  # them, and its child spec calls this module's `start_link/1`. A closure would hide the options
+  # too, but it would stop working after a hot upgrade.
   #
   # Child specs outlive an upgrade, so keep this module's name, its struct and `start_link/1`.
   # `NativeGossip.Upgrade` leaves it loaded after a downgrade to a version that lacks it.
@@ -35,7 +35,7 @@ defmodule NativeGossip.Options.Redacted do
 
   @doc """
   Inspects a wrong value for an error message. After a misplaced bracket, any value may contain
-  other options, so one that mentions a secret isn't shown.
+  other options, so it isn't shown if it contains the word "secret", "cookie" or "password".
 
       iex> NativeGossip.Options.Redacted.show(["db", secret: "hunter2"])
       "a value that isn't shown because it may contain a secret"

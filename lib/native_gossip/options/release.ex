@@ -1,7 +1,7 @@
 defmodule NativeGossip.Options.Release do
   @moduledoc false
-  # Whether a release has started this VM, and with which command. Its script exports these
-  # variables.
+  # Whether a release has started this VM, and with which command. The release's start script
+  # exports both facts, as `RELEASE_NAME` and `RELEASE_COMMAND`.
 
   @spec running?() :: boolean
   def running?, do: System.get_env("RELEASE_NAME") != nil or :code.get_mode() == :embedded

@@ -4,8 +4,8 @@ defmodule NativeGossip.Options.Schema do
 
   alias NativeGossip.Options.Type
 
-  # Each heartbeat is sent to every seed: with 256 that is 100 packets a second from one node, and
-  # a whole cluster is meant to send 200.
+  # Each heartbeat is sent to every seed. With 256 seeds, a single node sends about 100 packets a
+  # second, which is already half of the 200 that a whole cluster is meant to send.
   @max_seeds 256
 
   @repairs [:global, :sockets, :address]
@@ -25,7 +25,8 @@ defmodule NativeGossip.Options.Schema do
           "to an address of the host receives no multicast"
     ],
     multicast_if: [
-      # More than a socket can join on Linux (20, unless net.ipv4.igmp_max_memberships is raised).
+      # The limit of 64 is more than a socket can join on Linux, which is 20 unless
+      # net.ipv4.igmp_max_memberships is raised.
       type: {:list, :interface, 64},
       default: nil,
       doc:
@@ -54,7 +55,7 @@ defmodule NativeGossip.Options.Schema do
       doc: "also broadcast on IPv4 interfaces on which multicast doesn't seem to work"
     ],
     secret: [
-      # Each packet may have to be tried with every secret.
+      # The list is limited to 8, because each packet may have to be tried with every secret.
       type: {:list, :secret, 8},
       default: nil,
       doc:
@@ -88,7 +89,8 @@ defmodule NativeGossip.Options.Schema do
           "is part of the key that signs heartbeats"
     ],
     allow: [
-      # The name in each heartbeat is compared with every pattern.
+      # The list is limited to 64, because the name in each heartbeat is compared with every
+      # pattern.
       type: {:list, :pattern, 64},
       default: nil,
       doc:

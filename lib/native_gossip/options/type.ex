@@ -55,7 +55,8 @@ defmodule NativeGossip.Options.Type do
   def clean({:list, :secret, _max}, given), do: given
   def clean(:label, text) when is_binary(text), do: String.trim(text)
 
-  # For these two, an unset and an empty variable both stand for the default.
+  # For seeds and interfaces, an environment variable that is unset (nil) or empty means the
+  # option's default.
   def clean({:list, :seed, _max}, nil), do: []
 
   def clean({:list, :interface, _max}, given) when given != [] do
@@ -67,7 +68,8 @@ defmodule NativeGossip.Options.Type do
   def clean({:some_of, atoms}, given) do
     case clean_each({:one_of, [true, false | atoms]}, given) do
       [all?] when is_boolean(all?) -> all?
-      # An empty variable doesn't mean "none".
+      # An empty environment variable must not be taken for an empty list, which would turn
+      # everything off. So the value is left as it was given.
       [] -> given
       some -> some
     end
@@ -76,7 +78,8 @@ defmodule NativeGossip.Options.Type do
   def clean(type, text) when is_binary(text) do
     value = from_text(type, strip(text))
 
-    # Text that is wrong without its quotes is judged, and shown, with them.
+    # If the text is invalid even without its quotes, keep the quotes. Validation then sees the
+    # text as the user gave it, and so does the error message.
     case parse(type, value) do
       {:error, _wrong} when is_binary(value) -> String.trim(text)
       _other -> value
@@ -93,7 +96,8 @@ defmodule NativeGossip.Options.Type do
     end
   end
 
-  # Quotes may enclose a whole list, so those of one element needn't be a pair.
+  # Removes quotes and whitespace from both ends. The quotes needn't be a pair: after `"a,b"` is
+  # split at its comma, each element only has one.
   defp strip(text) do
     case Enum.reduce(@quotes, String.trim(text), &String.trim(&2, &1)) do
       ^text -> text

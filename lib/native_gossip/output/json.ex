@@ -1,6 +1,7 @@
 defmodule NativeGossip.Output.Json do
   @moduledoc false
-  # Elixir only has a JSON encoder since 1.18, and two reports don't justify a dependency.
+  # A small JSON encoder for the doctor's report and the cluster map. Elixir only includes one
+  # since 1.18, and these two uses don't justify a dependency.
 
   alias NativeGossip.Output.Words
 

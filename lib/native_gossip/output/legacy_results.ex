@@ -1,8 +1,8 @@
 defmodule NativeGossip.Output.LegacyResults do
   @moduledoc false
-  # During a rolling upgrade, one node prints the results of another. This fills in the fields
-  # that earlier versions lack. If a default would be a claim about that node, the field is
-  # `:unknown`, which prints nothing.
+  # During a rolling upgrade, a node may print a status, report or map that an older version
+  # produced. This module fills in the fields that such results lack. Where any default could be
+  # untrue of the other node, the field is set to `:unknown`, and isn't printed.
 
   # The maps have the shapes of all versions, which the specs would otherwise have to list.
   @dialyzer :no_underspecs
@@ -24,8 +24,8 @@ defmodule NativeGossip.Output.LegacyResults do
   end
 
   @doc """
-  The facts of a doctor's report. The first version had no status, and other details about nodes
-  and tests.
+  Converts the facts of a doctor's report to the current format. In the first version, they had no
+  `status`, and described nodes and tests with other fields.
   """
   @spec facts(map) :: map
   def facts(%{status: status} = facts), do: %{facts | status: status(status)}

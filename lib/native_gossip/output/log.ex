@@ -1,7 +1,7 @@
 defmodule NativeGossip.Output.Log do
   @moduledoc false
-  # Writes the log. Problems are findings, which have their own sentences. This module has those
-  # of all other events.
+  # Writes the log. An event that reports a problem is logged as a finding, which brings its own
+  # text. This module has the texts for all other events.
 
   import NativeGossip.Output.Words
 
@@ -22,7 +22,8 @@ defmodule NativeGossip.Output.Log do
     peer = if node != "#{node()}", do: node
     metadata = [topology: topology, node: node, peer: peer, finding: finding]
 
-    # The application may tag its lines with the same keys, as with its own name under `node`.
+    # The application may already use some of these metadata keys, for example `node` for its own
+    # name. Its values are kept, and ours are dropped.
     taken = Keyword.keys(Logger.metadata()) ++ Map.keys(:logger.get_primary_config().metadata)
     Logger.log(level, "[libcluster:#{topology}] #{sentence}", Keyword.drop(metadata, taken))
   end

@@ -7,8 +7,9 @@ defmodule NativeGossip.Output.Seeds do
   @listed 5
 
   @doc """
-  A node without a name, such as the doctor's own, sends nothing to its seeds, so it can't expect
-  to hear them.
+  Returns the lines. A node without a name, such as a doctor outside a node, sends nothing to its
+  seeds and can't expect an answer. Its silent seeds are shown as "not asked" instead of "not
+  heard".
   """
   @spec lines(status :: map) :: [String.t()]
   def lines(%{seeds: :unknown}), do: []

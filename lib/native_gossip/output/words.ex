@@ -15,7 +15,10 @@ defmodule NativeGossip.Output.Words do
   def address({ip, port}), do: "#{address(ip)}:#{port}"
   def address(ip), do: ip |> :inet.ntoa() |> to_string()
 
-  @doc "An interface. A missing one has only a name or only an address."
+  @doc """
+  Formats an interface. One that is configured but missing on this host only has a name or only an
+  address.
+  """
   @spec interface(%{:name => term, :address => term, optional(atom) => term}) :: String.t()
   def interface(%{name: nil, address: ip}), do: address(ip)
   def interface(%{name: name, address: nil}), do: name
@@ -74,7 +77,10 @@ defmodule NativeGossip.Output.Words do
   def span(ms) when ms < 180_000_000, do: "#{round(ms / 3_600_000)} h"
   def span(ms), do: "#{round(ms / 86_400_000)} days"
 
-  @doc "The option `cluster`, so that its own quotes can be seen."
+  @doc """
+  Formats the value of the option `cluster`. It uses `inspect/2`, so that quotes that are part of
+  the label are visible.
+  """
   @spec label(String.t() | nil) :: String.t()
   def label(nil), do: "no label"
   def label(label), do: printable(inspect(label, binaries: :as_strings))
