@@ -30,7 +30,8 @@ defmodule Mix.NativeGossip.Library do
     end
   end
 
-  # In the format of sha256sum. Git may have changed the file's line endings.
+  # SHA256SUMS has the format that `sha256sum` prints. Git may have converted its line endings, so
+  # both kinds are accepted.
   defp verify!(library, target) do
     checksum = Base.encode16(:crypto.hash(:sha256, library), case: :lower)
 
@@ -79,7 +80,9 @@ defmodule Mix.NativeGossip.Library do
     end
   end
 
-  # RUSTFLAGS replaces the flag in .cargo/config.toml, without which there is no library for musl.
+  # Rust only builds a loadable library for musl with `target-feature=-crt-static`. That flag is
+  # in .cargo/config.toml, but cargo ignores it there if RUSTFLAGS is set, so it is added to that
+  # variable too.
   defp flags do
     given = System.get_env("RUSTFLAGS")
 
@@ -90,8 +93,9 @@ defmodule Mix.NativeGossip.Library do
     end
   end
 
-  # For tests: `portable` makes Linux run the socket code of other systems. Cargo would confuse
-  # two libraries in one folder, so each set of features gets its own.
+  # Tests set NATIVE_GOSSIP_FEATURES to `portable`, which makes Linux run the socket code of other
+  # systems. Each set of features gets its own target folder, because cargo would confuse two
+  # builds of the library in the same one.
   defp features do
     case System.get_env("NATIVE_GOSSIP_FEATURES", "") do
       "" -> []

@@ -6,7 +6,8 @@ defmodule Mix.NativeGossip.Target do
   @spec system() :: String.t()
   def system do
     case {variable("CARGO_BUILD_TARGET"), variable("TARGET_OS") || implied_os()} do
-      # Rust means ARMv6 by this name, whereas Erlang has it on every 32-bit ARM.
+      # In Rust, this target means ARMv6, but Erlang reports the same name on every 32-bit ARM. It
+      # is renamed here, so that it doesn't match the library for ARMv7.
       {"arm-unknown-linux-gnueabihf", _os} -> "armv6-unknown-linux-gnueabihf"
       {nil, nil} -> host()
       {nil, os} -> device(os)
@@ -30,8 +31,9 @@ defmodule Mix.NativeGossip.Target do
   @spec extension() :: String.t()
   def extension, do: if(system() =~ ~r/windows|win32|mingw/, do: "dll", else: "so")
 
-  # The systems as Erlang, Nerves, Rust and the distributions name them. The first match counts.
-  # `bin/package` reads this.
+  # Each row has a pattern for the names that Erlang, Nerves, Rust and Linux distributions give a
+  # system, and the Rust target of its library. The first match wins. `bin/package` extracts the
+  # targets from these lines.
   defp libraries do
     [
       {~r/^(x86_64|amd64|x64)-.*(musl$|alpine)/, "x86_64-unknown-linux-musl"},
@@ -49,8 +51,8 @@ defmodule Mix.NativeGossip.Target do
 
   defp host, do: List.to_string(:erlang.system_info(:system_architecture))
 
-  # TARGET_ABI is enough to name another system, as for rustler_precompiled. Burrito's users only
-  # set it to musl.
+  # Returns the OS to assume if TARGET_OS isn't set. As in rustler_precompiled, TARGET_ABI is
+  # enough to select another system. Users of Burrito set only that variable, to musl.
   defp implied_os do
     case {variable("TARGET_ABI"), :os.type()} do
       {nil, _os} -> nil
@@ -60,8 +62,9 @@ defmodule Mix.NativeGossip.Target do
     end
   end
 
-  # Many builds have a TARGET_ARCH for other reasons, so it doesn't count alone. What the
-  # variables leave out is as here.
+  # Builds the name of the target system from the TARGET_* variables. A missing architecture or
+  # ABI is taken from this machine. TARGET_ARCH is only read here, once another variable has
+  # selected a target, because many builds set it for unrelated reasons.
   defp device(os) do
     arch = variable("TARGET_ARCH") || host_arch()
     abi = variable("TARGET_ABI") || if(os == "linux" and host() =~ ~r/musl|alpine/, do: "musl")

@@ -21,7 +21,7 @@ defmodule Mix.Tasks.Compile.NativeGossip do
     result = install(path, Library.fetch!(quiet: File.exists?(path)))
     Enum.each([path("so"), path("dll")] -- [path], &File.rm/1)
 
-    # If the library can't be loaded, the error names this system.
+    # Records which system the library is for, so that the error can name it if loading fails.
     _ = install(Path.join(folder(), "built_for"), Target.system())
     {result, []}
   rescue

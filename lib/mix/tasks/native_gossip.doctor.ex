@@ -42,7 +42,7 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
     allow: :keep
   ]
 
-  # surface_test.exs reads them.
+  # The switches are persisted so that surface_test.exs can read them.
   Module.register_attribute(__MODULE__, :switches, persist: true)
   @switches [child: :string, topology: :string, json: :boolean] ++ @options ++ @config
 
