@@ -112,11 +112,15 @@ defmodule NativeGossip.MixProject do
 
   defp pages do
     [
-      Guides:
-        ~w(README.md docs/deploying.md docs/firewalls.md docs/containers.md docs/phoenix.md docs/encryption.md) ++
-          ~w(docs/application.md docs/monitoring.md docs/troubleshooting.md docs/changing.md docs/upgrading.md),
-      Reference:
-        ~w(docs/configuration.md docs/installation.md SECURITY.md docs/effects.md docs/performance.md CHANGELOG.md),
+      Guides: ~w(
+        README.md docs/deploying.md docs/firewalls.md docs/containers.md docs/phoenix.md
+        docs/encryption.md docs/application.md docs/monitoring.md docs/troubleshooting.md
+        docs/changing.md docs/upgrading.md
+      ),
+      Reference: ~w(
+        docs/configuration.md docs/installation.md SECURITY.md docs/effects.md
+        docs/performance.md CHANGELOG.md
+      ),
       Internals: ~w(ARCHITECTURE.md docs/protocol.md native/core/HEARTBEATS.md CONTRIBUTING.md),
       Licenses: ~w(LICENSE-MIT LICENSE-APACHE THIRD-PARTY.md)
     ]
@@ -138,8 +142,11 @@ defmodule NativeGossip.MixProject do
       # bin/package adds the precompiled libraries. Cargo needs the benchmarks that core's
       # Cargo.toml names.
       files:
-        ~w(precompiled .cargo/config.toml lib docs mix.exs Cargo.toml Cargo.lock README.md CHANGELOG.md SECURITY.md) ++
-          ~w(ARCHITECTURE.md CONTRIBUTING.md LICENSE-MIT LICENSE-APACHE THIRD-PARTY.md) ++
+        ~w(
+          precompiled .cargo/config.toml lib docs mix.exs Cargo.toml Cargo.lock README.md
+          CHANGELOG.md SECURITY.md ARCHITECTURE.md CONTRIBUTING.md LICENSE-MIT LICENSE-APACHE
+          THIRD-PARTY.md
+        ) ++
           for(crate <- ~w(core net nif), do: "native/#{crate}/{Cargo.toml,src}") ++
           ~w(native/core/benches native/core/HEARTBEATS.md)
     ]

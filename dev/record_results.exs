@@ -19,7 +19,8 @@ config = [
 join = """
 Logger.configure(level: :critical)
 {:ok, _} = Application.ensure_all_started(:native_gossip)
-{:ok, pid} = Cluster.Supervisor.start_link([[lan: [strategy: NativeGossip.Strategy, config: #{inspect(config)}]]])
+topologies = [lan: [strategy: NativeGossip.Strategy, config: #{inspect(config)}]]
+{:ok, pid} = Cluster.Supervisor.start_link([topologies])
 Process.unlink(pid)
 """
 

@@ -41,7 +41,8 @@ defmodule NativeGossip.Bench.Table do
   @doc """
   The smallest of the values that this percentage of them does not exceed.
 
-      iex> for percent <- [50, 99, 100], do: NativeGossip.Bench.Table.percentile([4, 1, 3, 2], percent)
+      iex> for percent <- [50, 99, 100],
+      ...>   do: NativeGossip.Bench.Table.percentile([4, 1, 3, 2], percent)
       [2, 4, 4]
   """
   @spec percentile([number, ...], 1..100) :: number
@@ -66,7 +67,8 @@ defmodule NativeGossip.Bench.Table do
   @doc """
   A cell as it is printed: numbers with three digits that count.
 
-      iex> Enum.map([nil, "none", 1234, 12.345, 0.01234, 1234.5], &NativeGossip.Bench.Table.shown/1)
+      iex> values = [nil, "none", 1234, 12.345, 0.01234, 1234.5]
+      iex> Enum.map(values, &NativeGossip.Bench.Table.shown/1)
       ["", "none", "1234", "12.3", "0.0123", "1235"]
       iex> NativeGossip.Bench.Table.shown(%{runs: [1.5, 1.25, 2.0]})
       "1.50 (1.25 1.50 2.00)"

@@ -58,8 +58,8 @@ defmodule NativeGossip.Dev.Beam do
 
     {:ok, _} = call(beam, Application, :ensure_all_started, [:native_gossip])
 
-    :ok =
-      call(beam, Inside, :start_application, [[{NativeGossip, secret: nil, port: FreePort.udp()}]])
+    child = {NativeGossip, secret: nil, port: FreePort.udp()}
+    :ok = call(beam, Inside, :start_application, [[child]])
 
     _status = call(beam, NativeGossip, :status, [:lan])
     with_topology = call(beam, :erlang, :loaded, [])

@@ -188,8 +188,10 @@ defmodule NativeGossip.Dev.OsProcess do
   @doc """
   Whether this text of `/proc/net/igmp` has the group among those of an interface.
 
-      iex> text = "1\\tlo        :     1      V3\\n\\t\\t\\t\\t2501FCE9     1 0:00000000\\t\\t0\\n"
-      iex> for interface <- ["lo", "g0"], do: NativeGossip.Dev.OsProcess.listed?(text, {233, 252, 1, 37}, interface)
+      iex> text = "1\\tlo        :     1      V3\\n" <>
+      ...>   "\\t\\t\\t\\t2501FCE9     1 0:00000000\\t\\t0\\n"
+      iex> for interface <- ["lo", "g0"],
+      ...>   do: NativeGossip.Dev.OsProcess.listed?(text, {233, 252, 1, 37}, interface)
       [true, false]
   """
   @spec listed?(String.t(), :inet.ip4_address(), String.t()) :: boolean

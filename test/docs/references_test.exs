@@ -61,9 +61,10 @@ defmodule NativeGossip.Docs.ReferencesTest do
 
   @tag :slow
   test "THIRD-PARTY.md lists exactly the crates in the library" do
-    tree =
-      ~w(tree --quiet --locked --package native_gossip_nif --edges normal --target all --all-features) ++
-        ~w(--prefix none --format {p})
+    tree = ~w(
+      tree --quiet --locked --package native_gossip_nif --edges normal --target all
+      --all-features --prefix none --format {p}
+    )
 
     {crates, 0} = System.cmd("cargo", tree)
 

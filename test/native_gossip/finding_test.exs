@@ -62,8 +62,9 @@ defmodule NativeGossip.FindingTest do
 
   test "a sentence has the facts, and text from the network is escaped and cut" do
     assert Probe.finding(result(:name_elsewhere, registered: ["c", "d\n"])).seen ==
-             ~S|no connection to :"b@b.lan": its heartbeats come from 10.0.0.7, but its name leads to | <>
-               ~S|10.0.0.6, and epmd at 10.0.0.6:4369 doesn't know b (it knows c, d\x{A})|
+             ~S|no connection to :"b@b.lan": its heartbeats come from 10.0.0.7, | <>
+               "but its name leads to 10.0.0.6, " <>
+               ~S|and epmd at 10.0.0.6:4369 doesn't know b (it knows c, d\x{A})|
 
     for reason <- [List.duplicate(:x, 10_000), String.duplicate("x", 10_000), {:a, make_ref()}],
         do: assert(byte_size("#{Probe.finding(result(:probe_failed, reason: reason))}") < 500)

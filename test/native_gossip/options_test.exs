@@ -134,7 +134,9 @@ defmodule NativeGossip.OptionsTest do
   end
 
   test "lists are limited" do
-    for {option, max, prefix} <- [{:seeds, 256, "app"}, {:allow, 64, "app@"}, {:secret, 8, "s"}] do
+    limits = [{:seeds, 256, "app"}, {:allow, 64, "app@"}, {:secret, 8, "s"}]
+
+    for {option, max, prefix} <- limits do
       values = for n <- 0..max, do: "#{prefix}#{n}"
       assert %{^option => taken} = Options.validate!([{option, Enum.take(values, max)}], :lan)
       assert length(taken) == max

@@ -146,7 +146,8 @@ defmodule NativeGossip.OtpTest do
 
     selecting =
       run(a, """
-      :erlang.trace_pattern({:code.ensure_loaded(NativeGossip.Otp) |> elem(1), :selecting_protocol?, 0}, [{:_, [], [{:return_trace}]}])
+      {:module, otp} = :code.ensure_loaded(NativeGossip.Otp)
+      :erlang.trace_pattern({otp, :selecting_protocol?, 0}, [{:_, [], [{:return_trace}]}])
       :erlang.trace(:all, true, [:call])
       true = Node.connect(#{inspect(b.name)})
       ref = :erlang.trace_delivered(:all)

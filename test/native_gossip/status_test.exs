@@ -196,8 +196,11 @@ defmodule NativeGossip.StatusTest do
       assert inspect(peer) == "#NativeGossip.Peer<#{peer}>"
       assert inspect(%{peer | hidden: true}) =~ ~s("#{@friend}" connected, hidden, heard)
 
+      heard = ~S"heard \d.\d s ago from " <> "127.0.0.1:#{from}#{on_loopback()}"
+      details = ~S"sealed and signed, 20.0 % lost, clock \+\d.\d s"
+
       assert inspect(peer) =~
-               ~r/^#NativeGossip.Peer<"#{@friend}" connected, heard \d.\d s ago from 127.0.0.1:#{from}#{on_loopback()}, sealed and signed, 20.0 % lost, clock \+\d.\d s>$/
+               ~r/^#NativeGossip.Peer<"#{@friend}" connected, #{heard}, #{details}>$/
     end
 
     test "shows whether its heartbeats are plain, sealed or signed",

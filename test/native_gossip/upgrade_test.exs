@@ -94,7 +94,9 @@ defmodule NativeGossip.UpgradeTest do
       Beam.call(beam, Code, :eval_string, [
         """
         spawn(fn ->
-          Enum.find(Stream.interval(1), fn _ -> not Enum.all?(modules, &:erlang.module_loaded/1) end)
+          Enum.find(Stream.interval(1), fn _ ->
+            not Enum.all?(modules, &:erlang.module_loaded/1)
+          end)
         end)
         """,
         [modules: modules]

@@ -95,8 +95,8 @@ defmodule NativeGossip.Test.Differential do
     damaged(binary_part(bytes, 0, at) <> damage(byte, bytes) <> rest, places - 1)
   end
 
-  @tags [70, 77, 80, 82, 88, 97, 98, 100, 104, 105, 106, 107, 108, 109, 110, 111, 113, 115, 116] ++
-          [118, 119, 131]
+  @tags [70, 77, 80, 82, 88, 97, 98, 100, 104, 105, 106, 107, 108, 109, 110, 111] ++
+          [113, 115, 116, 118, 119, 131]
 
   defp damage(byte, bytes) do
     case pick(7) do

@@ -155,7 +155,10 @@ defmodule NativeGossip.Test.ReferencePeer do
   end
 
   @impl true
-  def handle_info({:udp, socket, _address, _port, packet}, %{socket: socket, raw?: true} = state) do
+  def handle_info(
+        {:udp, socket, _address, _port, packet},
+        %{socket: socket, raw?: true} = state
+      ) do
     send(state.owner, {:packet, packet})
     {:noreply, state}
   end

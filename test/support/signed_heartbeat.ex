@@ -6,12 +6,15 @@ defmodule NativeGossip.Test.SignedHeartbeat do
       plain:   "heartbeat::" ETF trailer
       sealed:  IV(16) AES-256-CBC(key = SHA-256(secret), PKCS #7)("heartbeat::" ETF trailer)
 
-      trailer: "NG" | version 1 (1 byte) | flags (1) | length of the whole trailer (1) | stamp, u64 (8) | label (8)
-               where signed: incarnation (8) | seq, u32 (4) | n (1) | n mentions of 8 bytes | later fields | MAC (16)
+      trailer: "NG" | version 1 (1 byte) | flags (1) | length of the whole trailer (1) |
+               stamp, u64 (8) | label (8)
+               where signed: incarnation (8) | seq, u32 (4) | n (1) | n mentions of 8 bytes |
+                             later fields | MAC (16)
 
-      MAC = the first 16 bytes of HMAC-SHA-256(K, "native_gossip heartbeat 1" | form | IV where sealed |
-            plaintext up to the MAC)
-      K   = HKDF-SHA-256(ikm = secret, salt = "native_gossip", info = "heartbeat mac 1" | 0x00 | cluster), 32 bytes
+      MAC = the first 16 bytes of HMAC-SHA-256(K, "native_gossip heartbeat 1" | form |
+            IV where sealed | plaintext up to the MAC)
+      K   = HKDF-SHA-256(ikm = secret, salt = "native_gossip",
+            info = "heartbeat mac 1" | 0x00 | cluster), 32 bytes
   """
 
   @prelude "heartbeat::"

@@ -6,7 +6,10 @@ defmodule Mix.NativeGossip.Library do
   alias Mix.NativeGossip.Target
 
   @folder "precompiled"
-  @build ~w(build --release --locked --quiet --package native_gossip_nif --message-format json-render-diagnostics)
+  @build ~w(
+    build --release --locked --quiet --package native_gossip_nif
+    --message-format json-render-diagnostics
+  )
 
   @doc "Returns the contents of the library, or raises with what to install."
   @spec fetch!(quiet: boolean) :: binary
@@ -41,8 +44,10 @@ defmodule Mix.NativeGossip.Library do
       library
     else
       Mix.raise("""
-      #{Path.join(File.cwd!(), @folder)}/#{target} is damaged: its checksum isn't the one in SHA256SUMS.
-      If you depend on it by path, copy it again. Otherwise run `mix deps.clean native_gossip && mix deps.get`\
+      #{Path.join(File.cwd!(), @folder)}/#{target} is damaged: \
+      its checksum isn't the one in SHA256SUMS.
+      If you depend on it by path, copy it again. \
+      Otherwise run `mix deps.clean native_gossip && mix deps.get`\
       """)
     end
   end

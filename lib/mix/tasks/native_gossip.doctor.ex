@@ -4,7 +4,8 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
   Runs `NativeGossip.Doctor` on this host, next to any running nodes and without starting your
   application.
 
-      $ mix native_gossip.doctor --child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'
+      $ mix native_gossip.doctor \\
+          --child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'
       $ mix native_gossip.doctor --topology lan --seconds 20
 
   | flag | meaning |

@@ -23,7 +23,8 @@ defmodule Mix.Tasks.NativeGossip.Gen.Secret do
 
     IO.puts(
       :stderr,
-      ~s(\nGive it to every node. If they are running, see "Changing a running cluster" in the manual.)
+      "\nGive it to every node. " <>
+        ~s(If they are running, see "Changing a running cluster" in the manual.)
     )
   end
 

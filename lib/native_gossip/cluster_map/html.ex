@@ -16,13 +16,16 @@ defmodule NativeGossip.ClusterMap.Html do
   <meta name="viewport" content="width=device-width, initial-scale=1">
   <title>Cluster map</title>
   <style>
-  body { font: 15px/1.45 system-ui, sans-serif; margin: 2rem auto; padding: 0 1rem; max-width: 70rem; }
+  body { font: 15px/1.45 system-ui, sans-serif; margin: 2rem auto; padding: 0 1rem; \
+  max-width: 70rem; }
   h5 { font-size: 1.1rem; margin: 1.5rem 0 .5rem; }
   th, td { padding: .2rem 1.5rem .2rem 0; text-align: left; }
   .alert { padding: .5rem 1rem; margin: .5rem 0; background: #eef1f4; }
   .alert-danger { background: #ffe0e0; }
-  .row { display: flex; flex-wrap: wrap; } .col-lg-5, .col-lg-7 { flex: 1 1 20rem; } .col-sm-6 { width: 16rem; }
-  .text-break { overflow-wrap: anywhere; } .table-responsive { overflow-x: auto; } .text-nowrap { white-space: nowrap; }
+  .row { display: flex; flex-wrap: wrap; } .col-lg-5, .col-lg-7 { flex: 1 1 20rem; } \
+  .col-sm-6 { width: 16rem; }
+  .text-break { overflow-wrap: anywhere; } .table-responsive { overflow-x: auto; } \
+  .text-nowrap { white-space: nowrap; }
   </style>
   """
 

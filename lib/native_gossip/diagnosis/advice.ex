@@ -17,16 +17,22 @@ defmodule NativeGossip.Diagnosis.Advice do
   @of_interfaces [:no_interface, :loopback_only]
   @of_names [:name_unresolved, :name_loopback, :name_elsewhere]
   @no_way [:host_unreachable, :epmd_refused, :epmd_filtered, :port_filtered, :name_elsewhere]
-  @at_epmd ~w(host_unreachable epmd_refused epmd_filtered epmd_silent epmd_foreign name_unregistered)a
+  @at_epmd ~w(
+    host_unreachable epmd_refused epmd_filtered epmd_silent epmd_foreign name_unregistered
+  )a
 
   # The options in which other strategies and dns_cluster list their peers. A user who passes one
   # of them to this strategy probably needs `seeds`.
-  @peer_options ~w(host hosts nodes seed_nodes peers query dns_query service service_name kubernetes_service_name kubernetes_selector)a
+  @peer_options ~w(
+    host hosts nodes seed_nodes peers query dns_query service service_name
+    kubernetes_service_name kubernetes_selector
+  )a
 
   @ipv6_group ~S|set an IPv6 group on all nodes, as in multicast_addr: "ff02::4747"|
   @ipv6_carrier "-proto_dist inet6_{transport}"
 
-  @mix_flag ~S|For the option resolve, start this VM with --erl "-epmd_module Elixir.NativeGossip.Epmd -pa _build/dev/lib/native_gossip/ebin"|
+  @mix_flag "For the option resolve, start this VM with --erl " <>
+              ~S|"-epmd_module Elixir.NativeGossip.Epmd -pa _build/dev/lib/native_gossip/ebin"|
   @release_flag "For the option resolve, add the flag -epmd_module Elixir.NativeGossip.Epmd " <>
                   "to rel/vm.args.eex"
   @by_address "name each node by its host's address, with RELEASE_DISTRIBUTION=name and " <>
@@ -256,7 +262,8 @@ defmodule NativeGossip.Diagnosis.Advice do
      "Did you mean {suggestion}? #{splits()}"},
     {[suggestion: {:not, nil}], "Did you mean {suggestion}?"},
     {[option: @peer_options, seeds?: false],
-     ~S|Replace it with seeds, which takes hosts and not node names, as in seeds: ["10.0.0.6"]. A DNS name stands for all its addresses|}
+     "Replace it with seeds, which takes hosts and not node names, " <>
+       ~S|as in seeds: ["10.0.0.6"]. A DNS name stands for all its addresses|}
   ]
 
   @rows Enum.concat([@errors, @host, @packets, @connection, @network, @config]) ++

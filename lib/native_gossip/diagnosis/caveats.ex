@@ -29,9 +29,10 @@ defmodule NativeGossip.Diagnosis.Caveats do
   may be all that separates them, and following the advice would merge them.
   """
   @spec keep_apart() :: String.t()
-  def keep_apart,
-    do:
-      ~S|To keep two clusters apart, give each its own port (see "Changing a running cluster" in the manual)|
+  def keep_apart do
+    "To keep two clusters apart, give each its own port " <>
+      ~S|(see "Changing a running cluster" in the manual)|
+  end
 
   @spec counts_others() :: String.t()
   def counts_others, do: "The option `nodes` only counts the other nodes"
@@ -49,6 +50,7 @@ defmodule NativeGossip.Diagnosis.Caveats do
   """
   @spec tcp_first() :: String.t()
   def tcp_first do
-    ~S|Open TCP first, then UDP port {udp_port}, only to the cluster's network (see "Firewall" in the manual)|
+    "Open TCP first, then UDP port {udp_port}, only to the cluster's network " <>
+      ~S|(see "Firewall" in the manual)|
   end
 end

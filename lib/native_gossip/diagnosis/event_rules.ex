@@ -10,7 +10,9 @@ defmodule NativeGossip.Diagnosis.EventRules do
 
   @foreign Event.foreign_causes()
   @unreachable [:peer_unreachable, :peer_still_unreachable]
-  @named_as_findings ~w(name_shared global_stuck mnesia_apart cookie_weak seeds_cut seed_unresolved)a
+  @named_as_findings ~w(
+    name_shared global_stuck mnesia_apart cookie_weak seeds_cut seed_unresolved
+  )a
 
   @spec level(Event.name(), fields :: map) :: :debug | :info | :warning
   def level(_name, %{logged: false}), do: :debug
@@ -74,7 +76,13 @@ defmodule NativeGossip.Diagnosis.EventRules do
   defp observed(_news, _fields), do: nil
 
   # Faults about interfaces are easier to mend if they say what the host has instead.
-  defp with_host_facts(%{fault: :interface_missing, wanted: {_by, wanted}, reason: :down} = fault) do
+  defp with_host_facts(
+         %{
+           fault: :interface_missing,
+           wanted: {_by, wanted},
+           reason: :down
+         } = fault
+       ) do
     Map.merge(fault, %{wanted: wanted, text: "it is down"})
   end
 

@@ -43,7 +43,9 @@ defmodule NativeGossip.Diagnosis.Evidence do
   defp erlangs_reason(_finding), do: []
 
   defp target(%{tried: [_, _ | _] = tried}) do
-    Enum.map_join(tried, ", ", fn {endpoint, cause} -> "#{Words.address(endpoint)} [#{cause}]" end)
+    Enum.map_join(tried, ", ", fn {endpoint, cause} ->
+      "#{Words.address(endpoint)} [#{cause}]"
+    end)
   end
 
   defp target(%{port: port}) when port != nil, do: "{endpoint}"

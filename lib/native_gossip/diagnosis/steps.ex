@@ -113,7 +113,9 @@ defmodule NativeGossip.Diagnosis.Steps do
   # uses, and the quick lookup of the host name failed. The name server may only be slow, so this
   # repeats the lookup with the probe's full timeout.
   defp walk_without_candidates(node, dialling, facts, target, place) do
-    case Deadline.within(facts.timeout_ms, fn -> :inet.getaddrs(target.host, target.family) end) do
+    lookup = fn -> :inet.getaddrs(target.host, target.family) end
+
+    case Deadline.within(facts.timeout_ms, lookup) do
       {:ok, addresses} -> walk_from_address(node, dialling, put_addresses(facts, addresses))
       {:error, reason} -> explain_place(%{facts | reason: reason}, place)
     end

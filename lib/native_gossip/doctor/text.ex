@@ -10,8 +10,12 @@ defmodule NativeGossip.Doctor.Text do
 
   @max_listed_nodes 20
 
-  @spec text(Examination.facts(), findings :: [struct], notes :: [Finding.t()], ansi? :: boolean) ::
-          String.t()
+  @spec text(
+          Examination.facts(),
+          findings :: [struct],
+          notes :: [Finding.t()],
+          ansi? :: boolean
+        ) :: String.t()
   def text(facts, findings, notes, ansi?) do
     notes = Enum.map(config_note(facts) ++ node_note(facts) ++ notes, &"note: #{&1}")
     body = Enum.map(observations(facts) ++ notes, &"\n  #{&1}")

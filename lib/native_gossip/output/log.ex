@@ -64,7 +64,11 @@ defmodule NativeGossip.Output.Log do
       "They come from another address, so check the path to #{address(address)}"
   end
 
-  def news(:peer_disconnected, %{node: node, reason: :net_tick_timeout, heartbeats_arrive: true}) do
+  def news(:peer_disconnected, %{
+        node: node,
+        reason: :net_tick_timeout,
+        heartbeats_arrive: true
+      }) do
     "disconnected from #{node_name(node)}: ticks timed out, although its heartbeats arrive. " <>
       "Unless a node was frozen, the path may drop large packets: compare the MTUs along it"
   end

@@ -106,8 +106,8 @@ defmodule NativeGossip.Cluster.Application.ChildTest do
 
     entry = Beam.call(b, NativeGossip.Topology.Directory, :find!, [:lan])
 
-    loop =
-      Beam.call(b, NativeGossip.Test.Topology, :part, [entry.strategy, NativeGossip.Topology.Loop])
+    arguments = [entry.strategy, NativeGossip.Topology.Loop]
+    loop = Beam.call(b, NativeGossip.Test.Topology, :part, arguments)
 
     Beam.call(b, :sys, :suspend, [loop, :infinity])
     Await.until("b is named", fn -> render(a, a.name) end, &(&1 =~ "[no_answer]"))

@@ -15,7 +15,8 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
 
     def init([]) do
       Process.flag(:trap_exit, true)
-      with {:ok, _} <- Application.get_env(:my_app, :init, {:ok, nil}), do: {:ok, Process.register(self(), :worker)}
+      with {:ok, _} <- Application.get_env(:my_app, :init, {:ok, nil}),
+           do: {:ok, Process.register(self(), :worker)}
     end
 
     def terminate(reason, _) do

@@ -13,7 +13,7 @@ defmodule NativeGossip.Cluster.Application.SlowHandshakeTest do
     String.split(flags)
   end
 
-  test "a node that restarts with it joins the others, and outwaits a handshake that they give up",
+  test "a node restarted with it joins the others, and outwaits a handshake that they give up",
        %{network: network} do
     [host | _] = hosts = for n <- 1..3, do: Lan.host(network, n)
     [old, default, slow] = beams = Enum.map(hosts, &start(&1, []))

@@ -131,7 +131,8 @@ defmodule NativeGossip.Cluster.Diagnosis.AdviceTest do
     assert await_fix(one, :family) =~ "with -proto_dist inet_tcp"
   end
 
-  test "a peer on this link is heard, but gets no broadcasts and so no ARP", %{network: network} do
+  test "a peer on this link is heard, but gets no broadcasts and so no ARP",
+       %{network: network} do
     [here, there] = Enum.map(1..2, &Lan.host(network, &1))
 
     Namespace.run(

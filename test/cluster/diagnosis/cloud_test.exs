@@ -34,8 +34,8 @@ defmodule NativeGossip.Cluster.Diagnosis.CloudTest do
 
     line = await_warning(one, :seeds_silent)
 
-    assert line =~
-             ~r/including 10.77.0.2:4000. Check the address.*provider's firewall.*TCP.*UDP port 4000/
+    advice = "Check the address.*provider's firewall.*TCP.*UDP port 4000"
+    assert line =~ ~r/including 10.77.0.2:4000. #{advice}/
 
     report = Lan.doctor(one)
     assert Enum.map(report.findings, &to_string/1) == [line]

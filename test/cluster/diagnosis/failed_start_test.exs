@@ -137,7 +137,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FailedStartTest do
     assert advice =~ "Raise the timeout"
   end
 
-  test "a topology that doesn't run is the cause, and one that hangs doesn't keep the start from failing",
+  test "a topology that doesn't run is the cause, and one that hangs still lets the start fail",
        %{here: here} do
     beam = Lan.room(here)
     await_cause(beam, ~r/\[no_topology\] .*before Await/)

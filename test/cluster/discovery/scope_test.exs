@@ -47,8 +47,9 @@ defmodule NativeGossip.Cluster.Discovery.ScopeTest do
     spawn(fn ->
       {:ok, socket} = :gen_udp.open(4000)
 
-      for _ <- Stream.cycle([1]),
-        do: (receive do: ({:udp, _, from, _, packet} -> :gen_udp.send(socket, from, 45_892, packet)))
+      for _ <- Stream.cycle([1]) do
+        receive do: ({:udp, _, from, _, packet} -> :gen_udp.send(socket, from, 45_892, packet))
+      end
     end)
     """
 

@@ -34,7 +34,8 @@ defmodule NativeGossip.Cluster.Discovery.SeparateClustersTest do
     end
   end
 
-  test "another label is a warning on a node that has a secret and no peers", %{network: network} do
+  test "another label is a warning on a node that has a secret and no peers",
+       %{network: network} do
     [labelled, unlabelled, blue, green] = Lan.beams(network, 1..4)
     Lan.join(labelled, secret: @secret, cluster: "app")
     Lan.join(unlabelled, secret: @secret)

@@ -96,7 +96,7 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
     Await.until("it gives up", fn -> "#{Lan.status(beam)}" end, &(&1 =~ "[seed_unresolved]"))
   end
 
-  test "a target may be in the hosts file or in a search domain, and one that is nowhere is named",
+  test "a target may be in the hosts file or a search domain, and an unknown one is named",
        context do
     file = Path.join(context.tmp_dir, "hosts")
     File.write!(file, "10.77.0.2 garage\n")
@@ -155,7 +155,7 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
   end
 
   for second <- ["is silent", "refuses", "knows no name"] do
-    test "more records than fit into a packet are found, up to 256 addresses, if a second name server #{second}",
+    test "records beyond one packet give up to 256 addresses if a second name server #{second}",
          context do
       tasks = for n <- 1..40, do: {"task#{n}.test", for(m <- 1..7, do: {10, 77, n, m})}
       zone = service("app.test", Enum.map(tasks, &elem(&1, 0)))

@@ -14,7 +14,7 @@ defmodule NativeGossip.Cluster.Interfaces.LateInterfaceTest do
 
   @of_any %{config: [], told: ["[loopback_only]"]}
 
-  test "a node that started before its interface was up connects when the interface has a link and an address",
+  test "a node started before its interface was up connects once it has a link and an address",
        %{network: network} do
     host = Lan.host(network, 2, up: false, address: false)
 
@@ -35,7 +35,7 @@ defmodule NativeGossip.Cluster.Interfaces.LateInterfaceTest do
     end)
   end
 
-  test "a node that started with an address but without a link or a route connects when both are there",
+  test "a node started with an address but no link or route connects once it has both",
        %{network: network} do
     host = Lan.host(network, 2, up: false)
     connects(network, host, @of_any, fn -> Interface.up(host) end)

@@ -89,7 +89,8 @@ defmodule NativeGossip.Cluster.Repair.DeadSocketsTest.Short do
   alias NativeGossip.Dev.Network.Filter
   alias NativeGossip.Test.Load
 
-  test "the node can stop after a connection that ended as soon as it began", %{network: network} do
+  test "the node can stop after a connection that ended as soon as it began",
+       %{network: network} do
     [here, there] = Enum.map(1..2, &Lan.host(network, &1))
     one = here |> Lan.beam() |> Lan.child()
     peer = Lan.beam(there)

@@ -41,7 +41,8 @@ defmodule NativeGossip.Cluster.Repair.DownAfterTest do
 
   defp signal(beam, name), do: {_, 0} = System.cmd("sh", ["-c", "kill -#{name} #{beam.os_pid}"])
 
-  test "a host that is cut off is disconnected with that reason, and returns", %{network: network} do
+  test "a host that is cut off is disconnected with that reason, and comes back",
+       %{network: network} do
     {[_, host], [one, other] = beams} = pair(network)
     Network.split(network, [host])
     Await.until("it is logged", fn -> "#{Lan.lines(one)}" end, &(&1 =~ "no sign of life"))
@@ -60,7 +61,8 @@ defmodule NativeGossip.Cluster.Repair.DownAfterTest do
     assert Lan.losses(one) == []
   end
 
-  test "a peer without heartbeats stays while it takes data over a slow link", %{network: network} do
+  test "a peer without heartbeats stays while it takes data over a slow link",
+       %{network: network} do
     {[host, _], [one, other]} = pair(network)
 
     Namespace.run(

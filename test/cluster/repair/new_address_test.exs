@@ -20,7 +20,8 @@ defmodule NativeGossip.Cluster.Repair.NewAddressTest do
     {hd(hosts), beams}
   end
 
-  test "a lease that replaces a link-local address replaces its connections", %{network: network} do
+  test "a lease that replaces a link-local address replaces its connections",
+       %{network: network} do
     hosts = for n <- 1..2, do: Lan.host(network, n, address: "169.254.7.#{n}")
     beams = for host <- hosts, do: Lan.child(Lan.room(host, args: @no_ticks))
     Mesh.await(beams)

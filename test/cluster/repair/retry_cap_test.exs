@@ -140,7 +140,8 @@ defmodule NativeGossip.Cluster.Repair.RetryCapTest do
 
     [{:ok, {usual, _}}, {:ok, {raised, _}}, _lowered] =
       for retries <- [15, 20, 8] do
-        Namespace.run(host.enter, ["sh", "-c", "echo #{retries} >/proc/sys/net/ipv4/tcp_retries2"])
+        command = "echo #{retries} >/proc/sys/net/ipv4/tcp_retries2"
+        Namespace.run(host.enter, ["sh", "-c", command])
 
         Beam.call(beam, RetryCap, :settings, [])
       end

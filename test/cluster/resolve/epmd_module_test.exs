@@ -14,7 +14,8 @@ defmodule NativeGossip.Cluster.Resolve.EpmdModuleTest do
              run(beam, """
              _starts_the_resolver = :inet.getaddr(~c"room9", :inet)
              :sys.suspend(:inet_gethost_native)
-             :sys.suspend(NativeGossip.Topology.Entry.process(hd(NativeGossip.Topology.Directory.all()), :loop))
+             entry = hd(NativeGossip.Topology.Directory.all())
+             :sys.suspend(NativeGossip.Topology.Entry.process(entry, :loop))
              for n <- 1..16, do: send({:any, :"app@gone\#{n}"}, :hello)
              {:ok, :sys.get_state(:net_kernel, 4_000)}
              """)

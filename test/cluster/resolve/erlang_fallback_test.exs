@@ -137,7 +137,7 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
     Mesh.await(beams)
   end
 
-  test "the port of a peer that was killed while it wasn't connected is trusted until it falls silent",
+  test "the port of a peer that was killed while unconnected is trusted until it falls silent",
        %{network: network} do
     [here, there] = for n <- 3..4, do: Lan.host(network, n)
     options = [port: 4000, connect: {:erlang, :is_atom, []}]

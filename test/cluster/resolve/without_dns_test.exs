@@ -74,7 +74,8 @@ defmodule NativeGossip.Cluster.Resolve.WithoutDnsTest do
 
       for _ <- Stream.cycle([1]) do
         receive do
-          {:udp, _, {10, 77, 0, 2}, _, packet} -> :gen_udp.send(socket, {10, 77, 0, 1}, 45_892, packet)
+          {:udp, _, {10, 77, 0, 2}, _, packet} ->
+            :gen_udp.send(socket, {10, 77, 0, 1}, 45_892, packet)
         end
       end
     end)
@@ -86,7 +87,8 @@ defmodule NativeGossip.Cluster.Resolve.WithoutDnsTest do
     assert address(one, ~c"room2") == {:ok, {10, 77, 0, 2}}
   end
 
-  test "the finding names the option, or the flag if another module is set", %{network: network} do
+  test "the finding names the option, or the flag if another module is set",
+       %{network: network} do
     without = start(Lan.host(network, 1), [], Keyword.delete(@config, :resolve))
     own_module = start(Lan.host(network, 2), ~w(-epmd_module erl_epmd))
     assert await_fix(without) =~ "resolve: true"

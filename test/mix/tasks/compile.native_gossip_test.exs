@@ -26,23 +26,31 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
 
   test "the usual spellings of a system find its library" do
     for {target, systems} <- [
-          {"x86_64-unknown-linux-gnu",
-           ~w(x86_64-pc-linux-gnu x86_64-redhat-linux x86_64-suse-linux amd64-pc-linux-gnu x86_64-linux-gnu)},
+          {"x86_64-unknown-linux-gnu", ~w(
+             x86_64-pc-linux-gnu x86_64-redhat-linux x86_64-suse-linux amd64-pc-linux-gnu
+             x86_64-linux-gnu
+           )},
           {"x86_64-unknown-linux-musl",
            ~w(x86_64-alpine-linux-musl x86_64-alpine-linux amd64-linux-musl)},
           {"aarch64-unknown-linux-gnu",
            ~w(aarch64-poky-linux aarch64-cortex_a53-linux-gnu arm64-linux)},
           {"aarch64-unknown-linux-musl", ~w(aarch64-alpine-linux-musl)},
-          {"armv7-unknown-linux-gnueabihf",
-           ~w(arm-unknown-linux-gnueabihf armv7l-unknown-linux-gnueabihf armv7hl-suse-linux-gnueabi)},
+          {"armv7-unknown-linux-gnueabihf", ~w(
+             arm-unknown-linux-gnueabihf armv7l-unknown-linux-gnueabihf
+             armv7hl-suse-linux-gnueabi
+           )},
           {"x86_64-apple-darwin", ~w(x86_64-apple-darwin20.3.0 x86_64-darwin)},
           {"aarch64-apple-darwin", ~w(arm-apple-darwin20.3.0 arm64-apple-darwin aarch64-macos)},
           {"x86_64-pc-windows-gnu",
            ~w(win32 x86_64-pc-windows x86_64-windows-msvc x86_64-w64-mingw32)},
-          {nil,
-           ~w(aarch64-linux-android x86_64-pc-linux-gnux32 amd64-portbld-freebsd13.1 i686-pc-linux-gnu)},
-          {nil,
-           ~w(armv6l-unknown-linux-gnueabihf armv7-alpine-linux-musleabihf aarch64-pc-windows-msvc)}
+          {nil, ~w(
+             aarch64-linux-android x86_64-pc-linux-gnux32 amd64-portbld-freebsd13.1
+             i686-pc-linux-gnu
+           )},
+          {nil, ~w(
+             armv6l-unknown-linux-gnueabihf armv7-alpine-linux-musleabihf
+             aarch64-pc-windows-msvc
+           )}
         ],
         system <- systems do
       assert {system, Target.library(system)} == {system, target}
@@ -102,7 +110,7 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
       end
     end
 
-    test "has a library for a device of Nerves, but not for the ARM11 of the first Raspberry Pi" do
+    test "has a library for a Nerves device, but not for the ARM11 of the first Raspberry Pi" do
       System.put_env(%{
         "TARGET_ARCH" => "arm",
         "TARGET_OS" => "linux",
@@ -155,9 +163,8 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
     test "without a library for the system says what it has and what to install" do
       System.put_env("CARGO_BUILD_TARGET", "x86_64-unknown-freebsd")
 
-      assert_raise Mix.Error,
-                   ~r/no precompiled library for x86_64-unknown-freebsd, only for aarch64.*Install Rust 1\.\d+ /s,
-                   &compile/0
+      missing = "no precompiled library for x86_64-unknown-freebsd, only for aarch64"
+      assert_raise Mix.Error, ~r/#{missing}.*Install Rust 1\.\d+ /s, &compile/0
     end
 
     test "is built from source if NATIVE_GOSSIP_BUILD is set" do

@@ -116,7 +116,7 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
     refute json =~ "native_gossip_map"
   end
 
-  test "a stopped node is shown as one that does not answer, within the timeout, with exit status 1",
+  test "a stopped node is shown as not answering, within the timeout, with exit status 1",
        context do
     %{one: one, two: two} = context = Map.merge(context, cluster())
     OsProcess.freeze(two.os_pid)

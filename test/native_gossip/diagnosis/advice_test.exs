@@ -104,14 +104,19 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
 
   test "advice that changes a shared setting names the safe way or the cost", %{all: all} do
     changes =
-      ~r/start (all nodes|them) with|openssl|trim|all nodes a secret|own cookie|set RELEASE_COOKIE|set an IPv6 group|name each node|output in RELEASE_COOKIE/i
+      Regex.compile!(
+        "start (all nodes|them) with|openssl|trim|all nodes a secret|own cookie|" <>
+          "set RELEASE_COOKIE|set an IPv6 group|name each node|output in RELEASE_COOKIE",
+        "i"
+      )
 
     risky = for {_setup, _code, fix} <- all, fix =~ changes, uniq: true, do: fix
     assert risky != []
     assert Enum.reject(risky, &(&1 =~ "split")) == []
   end
 
-  test "advice that opens the UDP port names the TCP ports first, and the real port", %{all: all} do
+  test "advice that opens the UDP port names the TCP ports first, and the real port",
+       %{all: all} do
     opening = for {setup, code, fix} <- all, fix =~ ~r/open.*UDP/i, do: {setup, code, fix}
     assert [:no_echo, :hears_nobody, :alone, :seeds] -- Enum.map(opening, &elem(&1, 1)) == []
 

@@ -61,7 +61,8 @@ defmodule NativeGossip.Native.DifferentialTest do
 
   test "further keys may have any value, and come in any order", context do
     values =
-      [1, 1_000, -(2 ** 70), 2 ** 2_100, 1.5, "text", <<1::3>>, ~c"list", [], [:a | :b], :ö, :ő] ++
+      [1, 1_000, -(2 ** 70), 2 ** 2_100, 1.5, "text", <<1::3>>, ~c"list"] ++
+        [[], [:a | :b], :ö, :ő] ++
         [self(), make_ref(), hd(Port.list()), &Enum.map/2, fn -> :closure end] ++
         [Tuple.duplicate([], 256), %{node: :inner@host, more: [{%{}}]}, ~U[2026-01-01 00:00:00Z]]
 

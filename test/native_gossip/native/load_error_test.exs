@@ -18,13 +18,11 @@ defmodule NativeGossip.Native.LoadErrorTest do
       beam = Beam.start_link(applications: [:libcluster])
       true = Beam.call(beam, :code, :replace_path, [:native_gossip, ~c"#{application}/ebin"])
 
-      assert_raise RuntimeError,
-                   ~r/can't be loaded .*native_gossip_nif.* for mips, and this is .*mix deps.clean/,
-                   fn ->
-                     Beam.call(beam, Inside, :start_cluster, [
-                       [lan: Topology.spec(FreePort.udp())]
-                     ])
-                   end
+      message = ~r/can't be loaded .*native_gossip_nif.* for mips, and this is .*mix deps.clean/
+
+      assert_raise RuntimeError, message, fn ->
+        Beam.call(beam, Inside, :start_cluster, [[lan: Topology.spec(FreePort.udp())]])
+      end
     end
   end
 end

@@ -10,7 +10,7 @@ defmodule NativeGossip.Options.ChildTest do
     {options.multicast_if, options.broadcast_fallback, options.warn_interfaces}
   end
 
-  test "with a secret, the child uses all interfaces and the fallback, unless an option says otherwise" do
+  test "with a secret, the child uses all interfaces and the fallback by default" do
     assert options([]) == {:all, true, false}
     assert options(multicast_if: nil, broadcast_only: "false") == {:all, true, false}
     assert options(multicast_if: "", seeds: nil) == {:all, true, false}
@@ -26,7 +26,7 @@ defmodule NativeGossip.Options.ChildTest do
     end
   end
 
-  test "without a secret, options for other hosts cause a warning, unless the loopback is named" do
+  test "without a secret, options for other hosts warn, unless the loopback is named" do
     for {given, expected?} <- [
           {[], true},
           {[seeds: nil, multicast_if: nil], true},

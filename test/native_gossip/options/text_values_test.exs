@@ -77,7 +77,10 @@ defmodule NativeGossip.Options.TextValuesTest do
 
   test "the keys with which other strategies name their peers lead to seeds" do
     for key <-
-          ~w(hosts nodes seed_nodes peers query dns_query service kubernetes_service_name kubernetes_selector)a do
+          ~w(
+            hosts nodes seed_nodes peers query dns_query service kubernetes_service_name
+            kubernetes_selector
+          )a do
       assert [warning] = warnings([{key, "x"}])
       assert warning =~ ~r/seeds.*not node names/
     end
@@ -134,7 +137,10 @@ defmodule NativeGossip.Options.TextValuesTest do
 
   test "a near miss of a protective option stops the start, and its value isn't shown" do
     for key <-
-          ~w(secrets secert SECRET gossip_secret auth authentification alow allowed_nodes clustr)a do
+          ~w(
+            secrets secert SECRET gossip_secret auth authentification alow allowed_nodes
+            clustr
+          )a do
       error = assert_raise ArgumentError, ~r/did you mean/, fn -> warnings([{key, "hunter2"}]) end
       refute error.message =~ "hunter2"
       assert error.message =~ "split a running cluster"

@@ -428,7 +428,8 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Rests do
     assert Await.until("it is greeted", queue, &({:guarding, ours.name} in elem(&1, 1)))
   end
 
-  test "nodes that exchange no names are left alone, and the guard comes to rest", %{epmd: epmd} do
+  test "nodes that exchange no names are left alone, and the guard comes to rest",
+       %{epmd: epmd} do
     [a | others] =
       beams = [
         start(epmd, "a"),

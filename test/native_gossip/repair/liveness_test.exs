@@ -14,7 +14,7 @@ defmodule NativeGossip.Repair.LivenessTest do
     assert Liveness.silence(nil, @idle, 3_000) == 0
   end
 
-  test "only a queue that advances is a sign of life: an empty buffer takes data for a dead host too" do
+  test "only an advancing queue shows life: an empty buffer takes data for a dead host too" do
     assert silence(%{@idle | queued: 5_000}, sent: 200) == 0
     assert silence(%{@idle | queued: 5_000}, queued: 9_000) == 3_000
     assert silence(@idle, sent: 200) == 3_000

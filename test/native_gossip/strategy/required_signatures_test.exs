@@ -208,7 +208,7 @@ defmodule NativeGossip.Strategy.RequiredSignaturesTest do
     refute_received {:line, :warning, ^line}
   end
 
-  test "a known node whose clock jumps is accepted once it mentions us, and each jump is logged once",
+  test "a known node whose clock jumps is accepted when it mentions us; each jump logs once",
        %{port: port} = context do
     {strategy, us} = start_and_read(port, authentication: :required)
     # 11323 days and an hour, of which the time that passes here takes nothing away.

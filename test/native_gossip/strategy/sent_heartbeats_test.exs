@@ -12,7 +12,8 @@ defmodule NativeGossip.Strategy.SentHeartbeatsTest do
         {"plain and signed, with a label", [seal: false, cluster: "größe"], :plain, true},
         {"with a label alone", [secret: nil, cluster: "blue"], :plain, false}
       ] do
-    test "a second implementation verifies heartbeats, which count from 1: #{what}", %{port: port} do
+    test "a second implementation verifies heartbeats, which count from 1: #{what}",
+         %{port: port} do
       options = unquote(options)
       {:ok, _} = ReferencePeer.start_link(port: port, raw: true)
       began = now()

@@ -40,8 +40,9 @@ defmodule NativeGossip.Topology.ConnectorTest do
 
   @tag :capture_log
   test "the result of connect becomes the outcome", %{connector: connector} do
-    for {answer, outcome} <- [{true, :connected}, {false, :unreachable}, {:ignored, :unreachable}],
-        reduce: connector do
+    outcomes = [{true, :connected}, {false, :unreachable}, {:ignored, :unreachable}]
+
+    for {answer, outcome} <- outcomes, reduce: connector do
       connector ->
         connector = start(connector, :a@host)
         assert_receive {:connect, :a@host, task}

@@ -18,9 +18,11 @@ defmodule NativeGossip.Project.Package.DependencyTest do
     folder = Release.folder("dependency")
     {_, 0} = System.cmd(Path.expand("bin/package"), [folder, "host"], stderr_to_stdout: true)
 
+    checksum = Base.encode16(:crypto.hash(:sha256, "dummy"), case: :lower)
+
     script = """
     printf dummy >precompiled/#{@other}
-    echo "#{Base.encode16(:crypto.hash(:sha256, "dummy"), case: :lower)}  #{@other}" >>precompiled/SHA256SUMS
+    echo "#{checksum}  #{@other}" >>precompiled/SHA256SUMS
     git init -q && git add -A && git -c user.name=test -c user.email=test commit -qm package
     """
 

@@ -35,7 +35,7 @@ for way <- [:topology, :child] do
         form_and_crash(servers, [])
       end
     else
-      test "with multicast, a later deploy leaves the running node alone, may fail, and can be undone",
+      test "with multicast, a later deploy spares the running node, may fail, and can be undone",
            %{servers: [one, other]} do
         first = Deployment.start(one)
         Release.await_output(first, "joined")

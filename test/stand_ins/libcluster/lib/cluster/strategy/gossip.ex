@@ -34,7 +34,12 @@ defmodule Cluster.Strategy.Gossip do
     with {:ok, node} when node != node() <- read(packet, state.key) do
       Cluster.Logger.debug(cluster.topology, "received heartbeat from #{node}")
 
-      Cluster.Strategy.connect_nodes(cluster.topology, cluster.connect, cluster.list_nodes, [node])
+      Cluster.Strategy.connect_nodes(
+        cluster.topology,
+        cluster.connect,
+        cluster.list_nodes,
+        [node]
+      )
     end
 
     {:noreply, state}
