@@ -198,8 +198,7 @@ defmodule NativeGossip.Native do
       "An escript can't load a NIF, so build a release instead"
     else
       "#{systems()}Run `mix deps.clean native_gossip --build`, then build again, either on " <>
-        "the system " <>
-        "that runs it or with CARGO_BUILD_TARGET"
+        "the system that runs it or with CARGO_BUILD_TARGET"
     end
   end
 

@@ -116,9 +116,8 @@ defmodule NativeGossip.Options do
       {key, option} ->
         given =
           "#{inspect(key)}; did you mean #{inspect(option)}? Without it, the cluster is " <>
-            "less protected. " <>
-            "Adding it node by node can split a running cluster: " <>
-            "see the manual's page \"Changing a running cluster\""
+            "less protected. Adding it node by node can split a running cluster: see the " <>
+            "manual's page \"Changing a running cluster\""
 
         refuse!(topology, "config", "a known option", given)
     end

@@ -239,8 +239,8 @@ defmodule NativeGossip.Status do
   defp packets(%{received: received, accepted: accepted, copied: copied, echoed: echoed}) do
     refused = received - accepted - copied - echoed
 
-    "#{received} received: " <>
-      "#{accepted} accepted, #{count(copied, "duplicate")}, #{echoed} own, #{refused} refused"
+    "#{received} received: #{accepted} accepted, #{count(copied, "duplicate")}, #{echoed} " <>
+      "own, #{refused} refused"
   end
 
   @doc false

@@ -53,8 +53,8 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:socket, [error: :eaddrnotavail], "Set if_addr to an address of this host, or remove it"},
     {:socket, [error: [:eaddrinuse, :eacces], os: :nt],
      "Check whether another program holds the port, such as Cluster.Strategy.Gossip before " <>
-       "libcluster 3.6. " <>
-       "Then look for it in `netsh interface ipv4 show excludedportrange protocol=udp`"},
+       "libcluster 3.6. Then look for it in `netsh interface ipv4 show excludedportrange " <>
+       "protocol=udp`"},
     {:socket, [error: :eaddrinuse],
      "Stop the program that holds the port, or choose another port on all nodes. #{splits()}"},
     {:seeds, [error: :econnrefused],
@@ -75,8 +75,8 @@ defmodule NativeGossip.Diagnosis.Advice do
     {@of_interfaces, [host_family: :inet6],
      "This host only has IPv6 addresses, so #{@ipv6_group}. #{splits()}"},
     {:no_interface, [host_family: :inet],
-     "This host only has IPv4 addresses. " <>
-       "Turn IPv6 on, or leave out the option multicast_addr. #{splits()}"},
+     "This host only has IPv4 addresses. Turn IPv6 on, or leave out the option " <>
+       "multicast_addr. #{splits()}"},
     {:join_limit, [os: {:not, :linux}], "List the interfaces you need in multicast_if"},
     {[:send_by, :no_echo], [expected: true], "Nothing to do if the seeds reach all nodes"},
     {[:send_by, :no_echo], [loopback_only?: true],
@@ -90,21 +90,19 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:malformed, [secret?: true], "Find out which program sends them"},
     {:unsigned, [required?: false],
      "For two minutes, that is normal if the sender has gone back to the stock strategy, or " <>
-       "has dropped its secret. " <>
-       "Otherwise find out why it uses the name of a node that signs"},
+       "has dropped its secret. Otherwise find out why it uses the name of a node that signs"},
     {:filtered, [alone: true, excludes_self: true],
      "Correct the patterns, which don't even match this node's own name, {own_name}"},
     {:twin, [waiting: true],
      "It is older, so this node waits until it is gone. " <>
        "Unless a deploy replaces it, rename one of them"},
     {:twin, [loopback_name?: true, name_kind: :long],
-     "This name is the same on all hosts. " <>
-       "Give each node its host's address instead, as in app@10.0.0.5"},
+     "This name is the same on all hosts. Give each node its host's address instead, as in " <>
+       "app@10.0.0.5"},
     {:twin, [loopback_name?: true],
-     "This name is the same on all hosts. " <>
-       "Give each node its host's name instead of localhost. " <>
-       "If you didn't choose localhost, it comes from /etc/hosts, where the host's name " <>
-       "needs a line of its own"}
+     "This name is the same on all hosts. Give each node its host's name instead of " <>
+       "localhost. If you didn't choose localhost, it comes from /etc/hosts, where the host's " <>
+       "name needs a line of its own"}
   ]
 
   @connection [
@@ -119,9 +117,8 @@ defmodule NativeGossip.Diagnosis.Advice do
      "First #{@same_epmd}, then run `epmd -names` on that host. #{left_out()}"},
     {[:name_form, :name_forms], [started_by: :release],
      "If the nodes belong together, give them RELEASE_DISTRIBUTION=sname with " <>
-       "RELEASE_NODE=app, " <>
-       "or RELEASE_DISTRIBUTION=name with RELEASE_NODE=app@ADDRESS. #{left_out()}. " <>
-       "#{keep_apart()}"},
+       "RELEASE_NODE=app, or RELEASE_DISTRIBUTION=name with RELEASE_NODE=app@ADDRESS. " <>
+       "#{left_out()}. #{keep_apart()}"},
     {@no_way, [family: :inet, ipv6?: true],
      "Check the IPv4 route and the firewalls. If the hosts only share IPv6, which its " <>
        "heartbeats use, start all nodes with #{@ipv6_carrier}. #{splits()}"},
@@ -151,8 +148,8 @@ defmodule NativeGossip.Diagnosis.Advice do
        "Otherwise make {host} resolve to this host's address"},
     {@of_names, [resolve?: true], "Give {host} its right address in the DNS or in /etc/hosts"},
     {@of_names, [secret?: true],
-     "Set resolve: " <>
-       "true on all nodes, or give {host} its right address in the DNS or in /etc/hosts"},
+     "Set resolve: true on all nodes, or give {host} its right address in the DNS or in " <>
+       "/etc/hosts"},
     {:family, [family: :inet6],
      "If it belongs to this cluster, give its host an IPv6 address that isn't link-local, " <>
        "or start all nodes with -proto_dist inet_{transport}. #{splits()}. #{keep_apart()}"},
@@ -165,8 +162,7 @@ defmodule NativeGossip.Diagnosis.Advice do
     {:host_unreachable, [heard?: true], "Check the firewalls, then the route"},
     {:port_filtered, [heard?: true, ports_pinned?: false, fixed_port?: {:not, true}],
      "Pin the port with the VM flags -kernel inet_dist_listen_min 4370 inet_dist_listen_max " <>
-       "4379. " <>
-       "Then open that TCP range in the firewalls, for the cluster's network"},
+       "4379. Then open that TCP range in the firewalls, for the cluster's network"},
     {:port_filtered, [heard?: true],
      "Open this TCP port in the firewalls, for the cluster's network. #{same_number()}"},
     {:epmd_filtered, [heard?: true],
@@ -181,8 +177,8 @@ defmodule NativeGossip.Diagnosis.Advice do
      "Check that all nodes of this cluster have #{@ipv6_carrier}, then check the firewalls"},
     {:unstable, [said: :net_tick_timeout],
      "Unless its host restarts or freezes, check that all nodes have the same net_ticktime, " <>
-       "and correct only those that differ. " <>
-       "Otherwise compare the MTUs along the path, which may drop large packets"}
+       "and correct only those that differ. Otherwise compare the MTUs along the path, which " <>
+       "may drop large packets"}
   ]
 
   @network [
@@ -216,15 +212,14 @@ defmodule NativeGossip.Diagnosis.Advice do
      "Without a secret, this node only uses the loopback. " <>
        "Check that another one runs on this machine, with a name and the same port"},
     {:alone, [loopback_only?: true],
-     "This node only uses the loopback. " <>
-       "To find other hosts, set multicast_if to :all or to the interface that leads to them"},
+     "This node only uses the loopback. To find other hosts, set multicast_if to :all or to " <>
+       "the interface that leads to them"},
     {:alone, [broadcasts_refused: true],
      "Broadcasts with this cluster's label were refused. If their sender belongs to this " <>
        "cluster, give this node the same multicast_addr and broadcast_fallback"},
     {:alone, [own_seeds?: true],
      "Each seed only leads to this node's own host, so check that other nodes run, and that " <>
-       "a seed lists them. " <>
-       "On Kubernetes, a StatefulSet needs podManagementPolicy: Parallel"},
+       "a seed lists them. On Kubernetes, a StatefulSet needs podManagementPolicy: Parallel"},
     {:alone, [dist_family: :inet6, group_family: :inet],
      "This node connects over IPv6, but its heartbeats use IPv4. " <>
        "If the hosts only share IPv6, #{@ipv6_group}. #{splits()}"},

@@ -68,8 +68,7 @@ defmodule NativeGossip.Diagnosis.Table do
      "packets from {source} are those of libcluster's AuthenticatedGossip, which this node " <>
        "can't read",
      "If the sender belongs to this cluster, run both strategies until all nodes have this " <>
-       "one. " <>
-       "The steps are under \"From AuthenticatedGossip\" in the manual"},
+       "one. The steps are under \"From AuthenticatedGossip\" in the manual"},
     {:unsigned, :warning,
      "heartbeats from {source} aren't signed, but this node expects a signature",
      "If the sender belongs to this cluster, give it NativeGossip.Strategy and this node's " <>
@@ -301,10 +300,9 @@ defmodule NativeGossip.Diagnosis.Table do
        "config. If you need both, give them different names"},
     {:local_only, :warning,
      "there is no secret, so no nodes on other hosts or in other containers are found",
-     "Give all nodes the same secret, and restart those on one host together. " <>
-       "If the cluster will never leave this host, " <>
-       "multicast_if: \"127.0.0.1\" ends this warning, but keeps other hosts out even with " <>
-       "a secret, unless they are seeds"},
+     "Give all nodes the same secret, and restart those on one host together. If the " <>
+       "cluster will never leave this host, multicast_if: \"127.0.0.1\" ends this warning, " <>
+       "but keeps other hosts out even with a secret, unless they are seeds"},
     {:no_seeds, :info,
      "this node runs on Kubernetes without seeds, so it may only find the pods on its own host",
      "Set the option seeds to the name of a headless service"},

@@ -28,8 +28,8 @@ defmodule NativeGossip.Doctor.Text do
   defp title(facts) do
     secret = if facts.options.secret?, do: "with a secret", else: "without a secret"
 
-    "#{topology(facts.topology)}: " <>
-      "#{address(facts.status.socket.target)}, #{secret}, #{facts.seconds} s"
+    "#{topology(facts.topology)}: #{address(facts.status.socket.target)}, #{secret}, " <>
+      "#{facts.seconds} s"
   end
 
   defp observations(%{status: status} = facts) do

@@ -20,9 +20,8 @@ defmodule NativeGossip.Options.Schema do
       type: :address,
       default: {0, 0, 0, 0},
       doc:
-        "address to bind; `::` by default if `multicast_addr` is IPv6. " <>
-          "Except on Windows, a socket that is bound " <>
-          "to an address of the host receives no multicast"
+        "address to bind; `::` by default if `multicast_addr` is IPv6. Except on Windows, a " <>
+          "socket that is bound to an address of the host receives no multicast"
     ],
     multicast_if: [
       # The limit of 64 is more than a socket can join on Linux, which is 20 unless
@@ -59,34 +58,30 @@ defmodule NativeGossip.Options.Schema do
       type: {:list, :secret, 8},
       default: nil,
       doc:
-        "encrypts and signs heartbeats, which are plain text without it. " <>
-          "With a list, the first one encrypts and " <>
-          "signs, and each of them decrypts and verifies, so a secret can be replaced node " <>
-          "by node"
+        "encrypts and signs heartbeats, which are plain text without it. With a list, the " <>
+          "first one encrypts and signs, and each of them decrypts and verifies, so a secret " <>
+          "can be replaced node by node"
     ],
     seal: [
       type: {:one_of, [true, false]},
       default: true,
       doc:
         "with a secret, `false` sends heartbeats signed but not encrypted, and accepts " <>
-          "plain ones: a step from a " <>
-          "plain cluster to an encrypted one"
+          "plain ones: a step from a plain cluster to an encrypted one"
     ],
     authentication: [
       type: {:one_of, [:compatible, :required]},
       default: :compatible,
       doc:
         "`:required` accepts only signed heartbeats, and no recordings older than a minute; " <>
-          "`:compatible` also " <>
-          "accepts heartbeats of the stock strategy"
+          "`:compatible` also accepts heartbeats of the stock strategy"
     ],
     cluster: [
       type: :label,
       default: nil,
       doc:
         "label of the cluster: heartbeats with another label are ignored, so clusters can " <>
-          "share a group. The label " <>
-          "is part of the key that signs heartbeats"
+          "share a group. The label is part of the key that signs heartbeats"
     ],
     allow: [
       # The list is limited to 64, because the name in each heartbeat is compared with every
@@ -95,16 +90,14 @@ defmodule NativeGossip.Options.Schema do
       default: nil,
       doc:
         "accept only nodes whose names match; `*` stands for any characters, `?` for one. " <>
-          "Other names never become " <>
-          "atoms. By default all nodes are accepted"
+          "Other names never become atoms. By default all nodes are accepted"
     ],
     seeds: [
       type: {:list, :seed, @max_seeds},
       default: [],
       doc:
         "hosts or broadcast addresses that get heartbeats in addition to the group, at " <>
-          "`port` unless they have " <>
-          "one of their own. Host names are resolved regularly"
+          "`port` unless they have one of their own. Host names are resolved regularly"
     ],
     resolve: [
       type: {:one_of, [true, false]},
@@ -130,16 +123,15 @@ defmodule NativeGossip.Options.Schema do
       type: {:some_of, @repairs},
       default: true,
       doc:
-        "the [repairs of Erlang](effects.md) to run. " <>
-          "One runs for the whole VM if any topology wants it"
+        "the [repairs of Erlang](effects.md) to run. One runs for the whole VM if any " <>
+          "topology wants it"
     ],
     max_peers: [
       type: {:integer, 1..100_000},
       default: 4_096,
       doc:
-        "how many node names to remember. " <>
-          "As many new names are accepted at once (a quarter of them, at least 16, " <>
-          "from one address), then one more every 10 s"
+        "how many node names to remember. As many new names are accepted at once (a quarter " <>
+          "of them, at least 16, from one address), then one more every 10 s"
     ],
     receive_limit: [
       type: {:integer, 1..1_000_000},
@@ -150,16 +142,16 @@ defmodule NativeGossip.Options.Schema do
       type: {:one_of, [true, false]},
       default: true,
       doc:
-        "warn if this node gets no name. " <>
-          "By default, the child only warns in a release with a secret"
+        "warn if this node gets no name. By default, the child only warns in a release with " <>
+          "a secret"
     ],
     warn_interfaces: [
       type: {:one_of, [true, false]},
       default: true,
       doc:
-        "warn about an interface that can't be used, although another one works. " <>
-          "Always off with IPv6 or " <>
-          "`broadcast_fallback`, and always on for interfaces that `multicast_if` lists"
+        "warn about an interface that can't be used, although another one works. Always off " <>
+          "with IPv6 or `broadcast_fallback`, and always on for interfaces that " <>
+          "`multicast_if` lists"
     ],
     probe: [
       type: {:one_of, [true, false]},

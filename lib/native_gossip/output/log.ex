@@ -133,14 +133,12 @@ defmodule NativeGossip.Output.Log do
 
   def news(:schedulers_crowded, %{loops: loops, schedulers: 1}) do
     "files need the only dirty IO scheduler, so this topology polls for packets, which " <>
-      "takes more CPU. " <>
-      "Start the VM with +SDio #{2 * loops} to avoid that"
+      "takes more CPU. Start the VM with +SDio #{2 * loops} to avoid that"
   end
 
   def news(:schedulers_crowded, %{loops: loops, schedulers: schedulers}) do
     "#{loops} topologies take turns on half of the #{schedulers} dirty IO schedulers, so " <>
-      "nodes meet " <>
-      "a little later. Start the VM with +SDio #{2 * loops} to avoid that"
+      "nodes meet a little later. Start the VM with +SDio #{2 * loops} to avoid that"
   end
 
   def news(:seed_resolved, %{name: name, addresses: addresses}) do
@@ -161,6 +159,6 @@ defmodule NativeGossip.Output.Log do
 
   defp advice(_fields),
     do:
-      ". The topology isn't running: " <>
-        "put the child NativeGossip, or Cluster.Supervisor, before Await"
+      ". The topology isn't running: put the child NativeGossip, or Cluster.Supervisor, " <>
+        "before Await"
 end

@@ -22,8 +22,8 @@ defmodule NativeGossip.Repair.Limits do
       "sockets aren't retuned or aborted: this system doesn't show their progress, as Linux does",
     old_kernel: "sockets don't retry sooner after an outage: that needs Linux 6.15",
     tcp_tuned:
-      "sockets don't retry sooner after an outage: " <>
-        "this host has its own tcp_retries2 or tcp_rto_max_ms"
+      "sockets don't retry sooner after an outage: this host has its own tcp_retries2 or " <>
+        "tcp_rto_max_ms"
   ]
 
   @type t ::

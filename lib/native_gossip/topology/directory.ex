@@ -99,9 +99,8 @@ defmodule NativeGossip.Topology.Directory do
 
       several ->
         raise ArgumentError,
-              "topology #{inspect(wanted)} runs #{length(several)} times. " <>
-                "Pass the pid of a strategy instead: " <>
-                "#{Words.list(several, &inspect(&1.strategy))}"
+              "topology #{inspect(wanted)} runs #{length(several)} times. Pass the pid of a " <>
+                "strategy instead: #{Words.list(several, &inspect(&1.strategy))}"
     end
   end
 

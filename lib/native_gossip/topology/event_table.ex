@@ -141,9 +141,8 @@ defmodule NativeGossip.Topology.EventTable do
       telemetry: [:peer, :connected],
       level: :info,
       meaning:
-        "a connection to a peer began. " <>
-          "A node that dialled first becomes a peer with its first " <>
-          "heartbeat, and so do the nodes that are connected when the topology starts",
+        "a connection to a peer began. A node that dialled first becomes a peer with its " <>
+          "first heartbeat, and so do the nodes that are connected when the topology starts",
       fields: @dialled ++ [@logged],
       optional: [@remote]
     ],
@@ -171,10 +170,9 @@ defmodule NativeGossip.Topology.EventTable do
       telemetry: [:peer, :unreachable],
       level: :warning,
       meaning:
-        "attempts to connect to a peer began to fail. " <>
-          "There is no further event until the peer " <>
-          "has been connected. The first failure after a lost connection doesn't count, since " <>
-          "the peer may simply have stopped",
+        "attempts to connect to a peer began to fail. There is no further event until the " <>
+          "peer has been connected. The first failure after a lost connection doesn't count, " <>
+          "since the peer may simply have stopped",
       fields: @dialled ++ [@logged],
       optional: [{:probing, "boolean", "whether a probe will look for the cause"}]
     ],
@@ -182,9 +180,8 @@ defmodule NativeGossip.Topology.EventTable do
       telemetry: [:peer, :still_unreachable],
       level: :warning,
       meaning:
-        "the log left out that a peer is unreachable, and attempts still fail. " <>
-          "This event only " <>
-          "gives the log its line, so don't count it as another outage",
+        "the log left out that a peer is unreachable, and attempts still fail. This event " <>
+          "only gives the log its line, so don't count it as another outage",
       thinned: @less_often,
       fields: @dialled,
       optional: [{:probing, "boolean", "whether a probe will look for the cause"}]
