@@ -123,15 +123,16 @@ defmodule NativeGossip.Options.Schema do
       type: {:some_of, @repairs},
       default: true,
       doc:
-        "the [repairs of Erlang](effects.md) to run. One runs for the whole VM if any " <>
-          "topology wants it"
+        "the [repairs of Erlang](effects.md) to run. A repair affects the whole VM, so it " <>
+          "runs as long as any topology enables it"
     ],
     max_peers: [
       type: {:integer, 1..100_000},
       default: 4_096,
       doc:
-        "how many node names to remember. As many new names are accepted at once (a quarter " <>
-          "of them, at least 16, from one address), then one more every 10 s"
+        "how many node names to remember. It also limits forged names: after this many new " <>
+          "ones, only one is accepted every 10 s. One address can use up a quarter of the " <>
+          "limit, or 16 if that is more"
     ],
     receive_limit: [
       type: {:integer, 1..1_000_000},

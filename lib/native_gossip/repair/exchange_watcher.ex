@@ -2,8 +2,7 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   @moduledoc false
   # A process that watches the exchange of `global` names with one peer, restarts the exchange if
   # it stalls, and exits when the exchange is done. `GlobalGuard` starts one for each connection,
-  # and regularly sends it a *look*: this node's current side of the exchange. In the code, `pair`
-  # is the state or the pid of a watcher.
+  # and regularly sends it a *look*: this node's current side of the exchange.
   #
   # Questions to the peer can do harm. If the peer has just closed its socket, any packet that
   # arrives there makes the socket drop the messages that it hasn't sent yet. So a healthy peer is

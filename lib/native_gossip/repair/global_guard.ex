@@ -5,10 +5,9 @@ defmodule NativeGossip.Repair.GlobalGuard do
   # their connection. Erlang never retries, so one node permanently lacks the other's names.
   #
   # This process, the *guard*, starts an `ExchangeWatcher` for each new connection, which repairs
-  # that. If an exchange of names stays unfinished, the
-  # guard runs *stuck checks* to find the node that holds it up, and warns about that node. It
-  # also looks for a `LeakedLock`. There is one guard in each VM, and it only acts while at least
-  # one topology enables the repair `:global`.
+  # that. If an exchange of names stays unfinished, the guard runs *stuck checks* to find the node
+  # that holds it up, and warns about that node. It also looks for a `LeakedLock`. There is one
+  # guard in each VM, and it only acts while at least one topology enables the repair `:global`.
   #
   # In each *look*, the guard reads `global`'s state once for all watchers. If any exchange has
   # advanced since the last look, `global` is still working, however slowly. Questions would only
