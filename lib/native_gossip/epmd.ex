@@ -24,9 +24,10 @@ defmodule NativeGossip.Epmd do
   # The version of the distribution protocol, since OTP 23.
   @version 6
 
-  # In ms. The application controller doesn't answer while it stops an application. It still
-  # changes the setting afterwards, so there is no need to wait for it. While the whole VM stops,
-  # the setting can't be changed at all.
+  # How long we wait for the application controller to change kernel's parameter `epmd_module`, in
+  # ms. A topology removes that parameter when it stops. If its application is stopping too, the
+  # controller is busy with that and can't answer. It still makes the change afterwards, so we
+  # only wait briefly. If the whole VM is stopping, it refuses the change, and we ignore that.
   @controller_timeout 10
 
   @left_to_epmd ~w(start_link register_node listen_port_please port_please names)a

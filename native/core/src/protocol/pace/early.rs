@@ -115,8 +115,9 @@ impl Early {
     }
 }
 
-/// The time in which the budget gains a token. A refill time of four slots limits sustained answers
-/// to a quarter of the cluster's rate.
+/// The time in which the budget gains a token. If every node sends one heartbeat per `slot`, the
+/// cluster reaches its limit of heartbeats per second. A token takes at least four slots, so even
+/// if all nodes keep answering, their answers only amount to a quarter of that limit.
 fn refill(slot: Duration) -> Duration {
     SHORTEST_REFILL.max(4 * slot)
 }
