@@ -130,9 +130,9 @@ defmodule NativeGossip.Options.Schema do
       type: {:integer, 1..100_000},
       default: 4_096,
       doc:
-        "how many node names to remember. It also limits forged names: after this many new " <>
-          "ones, only one is accepted every 10 s. One address can use up a quarter of the " <>
-          "limit, or 16 if that is more"
+        "how many node names to remember. To limit forgery, a node accepts this many new " <>
+          "names at once, then one every 10 s. One IP address may send a quarter of that " <>
+          "number, but at least 16"
     ],
     receive_limit: [
       type: {:integer, 1..1_000_000},
