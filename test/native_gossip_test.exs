@@ -51,7 +51,7 @@ defmodule NativeGossipTest do
   test "a callback that libcluster can't call stops the start, and says what to write" do
     Process.flag(:trap_exit, true)
 
-    for name <- [:connect, :disconnect, :list_nodes], wrong <- [&Node.connect/1, {Node, :list}] do
+    for name <- [:connect, :list_nodes], wrong <- [&Node.connect/1, {Node, :list}] do
       message =
         ~r/option :#{name} of libcluster: expected {module, function, arguments}, as in {Node/
 
@@ -60,6 +60,16 @@ defmodule NativeGossipTest do
       topologies = [lan: Keyword.put(Topology.spec(FreePort.udp()), name, wrong)]
       assert {:error, reason} = Cluster.Supervisor.start_link([topologies])
       assert inspect(reason) =~ message
+    end
+  end
+
+  test "a wrong disconnect doesn't stop the start, since nodes meet without it" do
+    for wrong <- [&Node.disconnect/1, nil] do
+      assert %{start: _start} = NativeGossip.child_spec(disconnect: wrong)
+
+      topologies = [lan: Keyword.put(Topology.spec(FreePort.udp()), :disconnect, wrong)]
+      assert {:ok, supervisor} = Cluster.Supervisor.start_link([topologies])
+      Supervisor.stop(supervisor)
     end
   end
 

@@ -70,10 +70,15 @@ defmodule NativeGossip.Options.Arguments do
     end
   end
 
-  @doc "Checks libcluster's options `connect`, `disconnect` and `list_nodes`, as far as given."
+  @doc """
+  Checks libcluster's options `connect` and `list_nodes`, if they are given. Nodes can't meet
+  without them. They can without `disconnect`, so a wrong one must not stop a start.
+  """
   @spec validate_callbacks!(keyword, topology :: term) :: :ok
   def validate_callbacks!(callbacks, topology) do
-    case Enum.reject(callbacks, fn {_name, callback} -> callback?(callback) end) do
+    needed = Keyword.take(callbacks, [:connect, :list_nodes])
+
+    case Enum.reject(needed, fn {_name, callback} -> callback?(callback) end) do
       [] ->
         :ok
 
@@ -91,6 +96,5 @@ defmodule NativeGossip.Options.Arguments do
   defp callback?(_other), do: false
 
   defp example(:connect), do: {Node, :connect, []}
-  defp example(:disconnect), do: {Node, :disconnect, []}
   defp example(:list_nodes), do: {Node, :list, [:connected]}
 end
