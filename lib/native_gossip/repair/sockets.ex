@@ -114,8 +114,9 @@ defmodule NativeGossip.Repair.Sockets do
   Gives all connections their timeout, if a topology with this repair has stopped because the VM
   is stopping.
 
-  Our application calls this when it stops, which is after the user's. Until then, the user's
-  processes may still be working, and a short outage must not cut them off from the cluster.
+  Our application calls this when it stops, which is after all applications that depend on it.
+  Until then, their processes may still be working, and a short outage must not cut them off from
+  the cluster. A connection that both began and ended after the topology stopped is missed.
   """
   @spec before_vm_ends() :: :ok
   def before_vm_ends do
