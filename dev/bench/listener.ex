@@ -116,8 +116,7 @@ defmodule NativeGossip.Bench.Listener do
   end
 
   @doc """
-  Microseconds of CPU for each packet that reached it, without what it takes when nobody sends
-  (`idle/2`).
+  Microseconds of CPU per received packet, after subtracting the listener's idle use (`idle/2`).
   """
   @spec cost(t, Sender.form(), [pos_integer], idle :: float) :: float
   def cost(listener, form, [_, _, seconds] = numbers, idle) do

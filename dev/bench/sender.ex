@@ -29,7 +29,7 @@ defmodule NativeGossip.Bench.Sender do
   def names(count), do: for(number <- 1..count, do: :"known#{number}@#{@host}")
 
   @doc """
-  Starts it, and returns when it begins to send. Whoever calls this has to call `await/1` or
+  Starts the sender, and returns when it begins to send. The caller must later call `await/1` or
   `stop/1`.
 
   `turns`: the heartbeats that each node has sent before, where it signs; without them each node

@@ -3,9 +3,9 @@ defmodule NativeGossip.Bench.Settled do
   A BEAM in a cluster that has settled: it hears many peers and is connected to all of them, as
   far as its strategy knows.
 
-  This strategy is told so by the messages that `:net_kernel` sends, so that `connect` and
-  `list_nodes` are the defaults. The stock strategy asks `list_nodes` at each heartbeat, and is
-  answered with the names.
+  Our strategy gets the same messages that `:net_kernel` would send, so it can keep the default
+  `connect` and `list_nodes`. The stock strategy calls `list_nodes` at each heartbeat, so it gets
+  one that returns the peers' names.
   """
   alias NativeGossip.Bench.{Benchmark, Sender}
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}

@@ -122,8 +122,8 @@ defmodule NativeGossip.Dev.Beam do
   end
 
   @doc """
-  Starts a node that nobody controls: its standard input and output are those of the port
-  returned, which tells its exit status as well. It runs `module.main/0`; options as in
+  Starts a node without a control connection, and runs `module.main/0` on it. Returns a port that
+  carries its standard input and output, and reports its exit status. Takes the options of
   `start_link/1`.
   """
   @spec open(module, keyword) :: port

@@ -70,8 +70,8 @@ defmodule NativeGossip.Dev.Inside do
   end
 
   @doc """
-  Gives the node a name without a listener: heartbeats are sent, nobody can connect, and no epmd
-  is needed.
+  Gives the node a name, but no listener. It then sends heartbeats, accepts no connections, and
+  needs no epmd.
   """
   @spec become(node) :: :ok
   def become(name) do

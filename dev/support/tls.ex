@@ -1,6 +1,6 @@
 defmodule NativeGossip.Dev.Tls do
   @moduledoc """
-  What a node is started with that speaks TLS to others, with certificates that nobody verifies.
+  The settings for a node whose distribution uses TLS. Its certificates aren't verified.
   """
 
   @doc "The arguments of `erl`; its files are written into this folder."

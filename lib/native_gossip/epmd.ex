@@ -5,8 +5,8 @@ defmodule NativeGossip.Epmd do
 
   A peer is dialled at the address of its name, or else at one that its signed heartbeats come
   from, on the port that they name. If Erlang can't find a node that isn't heard, connected nodes
-  are asked where it is. See [names without DNS](configuration.md#names-without-dns). No other
-  name lookup in the VM changes.
+  are asked for its address. See [names without DNS](configuration.md#names-without-dns). No
+  other name lookup in the VM changes.
 
   Since OTP 27.2, the option is enough. Earlier releases need this VM flag, for example in
   `rel/vm.args.eex`:

@@ -20,7 +20,7 @@ defmodule NativeGossip.Dev.Network.Filter do
     do: add_rules(host, :loss, input: "udp dport #{port} numgen random mod 100 < #{percent} drop")
 
   @doc """
-  No other host can connect to this one by TCP: it is told so at once. It can connect to others.
+  Makes the host reject incoming TCP connections at once. Outgoing ones still work.
   """
   @spec refuse_connections(Host.t()) :: :ok
   def refuse_connections(host) do

@@ -81,9 +81,9 @@ defmodule NativeGossip.Cluster.Interfaces.LostMembershipTest do
     beams
   end
 
-  # All that it has told of networks, when the last of it says that the group is heard by eth0
-  # again. A heartbeat may have been due while the interface was away: that it can be sent again
-  # is told last.
+  # Returns the node's log lines about its network, once the last one says that eth0 hears the
+  # group again. If a heartbeat was due while the interface was gone, a later line says that
+  # sending works again, so that line is ignored.
   defp told_since(struck, before) do
     aside = ~r/^(connected|cleared: \[(send_by|loopback_only)\]) /
     news = fn -> Enum.reject(Lan.lines(struck) -- before, &(&1 =~ aside)) end
