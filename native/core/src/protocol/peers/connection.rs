@@ -112,6 +112,9 @@ pub(super) struct Connection {
     /// When it ended without a goodbye, unless the peer was heard or connected since. While this is
     /// set, the peer is *lost* or *missed*, and we search for it.
     lost_at: Option<Time>,
+    /// Whether a connection has ended since the peer started. Unlike `failures`, this outlasts an
+    /// outage.
+    has_ended: bool,
     /// When the peer may be probed again.
     probe_at: Time,
 }
@@ -130,6 +133,7 @@ impl Connection {
             Input::Heard { .. } | Input::Hurry | Input::Turn => None,
             Input::Restarted => {
                 self.forget_failures();
+                self.has_ended = false;
                 self.is_up().then_some(Change::Doubted)
             }
             Input::Goodbye => {
@@ -149,6 +153,7 @@ impl Connection {
             Input::Ended(reason) => {
                 self.failures.connection_ended(now, self.up_for(now), reason);
                 self.lost_at = (reason != DisconnectReason::Left).then_some(now);
+                self.has_ended = true;
                 Some(Change::Ended(reason))
             }
         }
@@ -253,10 +258,10 @@ impl Connection {
 
     /// Whether the connection was lost, and we are now giving the peer time to dial first.
     ///
-    /// Meanwhile we answer each of its heartbeats with one of ours. A busy peer notices the loss
-    /// late, and only dials if it hears us after that.
+    /// Meanwhile we answer each of its heartbeats with one of ours. A peer that is busy, or was
+    /// frozen, notices the loss late, and only dials if it hears us after that.
     pub(super) fn awaits_reunion(&self) -> bool {
-        self.turn().is_some_and(|turn| turn.yields && turn.is_retry)
+        self.has_ended && self.turn().is_some_and(|turn| turn.yields)
     }
 
     pub(super) fn is_idle(&self) -> bool {
