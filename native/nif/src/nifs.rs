@@ -111,14 +111,16 @@ fn readiness(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> Term<'_> {
     status::readiness_map(env, &gossip_loop.handle.readiness())
 }
 
-#[rustler::nif(schedule = "DirtyCpu")]
+// This and `peers` need a dirty scheduler, because visiting thousands of peers takes milliseconds.
+// The process that serves the loop calls them, so they use the same kind as `serve`. If it had to
+// wait for a dirty CPU scheduler, a long NIF of the application would stop the heartbeats.
+#[rustler::nif(schedule = "DirtyIo")]
 fn status(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> NifResult<Term<'_>> {
     let status = gossip_loop.with_driver(|driver| driver.status()).ok_or(Error::BadArg)?;
     Ok(status::status_map(env, &status))
 }
 
-// This runs on a dirty scheduler, because listing thousands of peers takes milliseconds.
-#[rustler::nif(schedule = "DirtyCpu")]
+#[rustler::nif(schedule = "DirtyIo")]
 fn peers(env: Env<'_>, gossip_loop: ResourceArc<GossipLoop>) -> NifResult<Vec<Term<'_>>> {
     let peers = gossip_loop.with_driver(|driver| driver.peers()).ok_or(Error::BadArg)?;
     Ok(peers.iter().map(|peer| status::peer_map(env, peer)).collect())
