@@ -25,9 +25,9 @@ defmodule NativeGossip.Epmd do
   @version 6
 
   # How long we wait for the application controller to change kernel's parameter `epmd_module`, in
-  # ms. A topology removes that parameter when it stops. If its application is stopping too, the
-  # controller is busy with that and can't answer. It still makes the change afterwards, so we
-  # only wait briefly. If the whole VM is stopping, it refuses the change, and we ignore that.
+  # ms. Our application removes that parameter when it stops. The controller is busy with that
+  # stop and can't answer. It still makes the change afterwards, so we only wait briefly. If the
+  # whole VM is stopping, it refuses the change, so the applications that stop later can dial.
   @controller_timeout 10
 
   @left_to_epmd ~w(start_link register_node listen_port_please port_please names)a
@@ -97,6 +97,8 @@ defmodule NativeGossip.Epmd do
   @doc false
   @spec install() :: :ok
   def install do
+    :ok = Dialler.enable()
+
     if Distribution.flags().epmd_module == :error and setting() == :erl_epmd do
       change_setting(&Application.put_env(:kernel, :epmd_module, __MODULE__, &1))
     else

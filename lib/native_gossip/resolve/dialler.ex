@@ -58,6 +58,17 @@ defmodule NativeGossip.Resolve.Dialler do
   @introduction_pause 200
 
   @doc """
+  Notes that this VM uses `resolve`. That outlasts the topology, because the node stays connected
+  if its application stops or crashes. Its `global` then still has to dial each node that joins,
+  or it cuts the healthy nodes apart.
+  """
+  @spec enable() :: :ok
+  def enable, do: if(enabled?(), do: :ok, else: :persistent_term.put(__MODULE__, true))
+
+  @spec enabled?() :: boolean
+  def enabled?, do: :persistent_term.get(__MODULE__, false)
+
+  @doc """
   Returns the endpoint to dial, or `:erlang` if Erlang should resolve the name and ask epmd as
   usual.
   """
@@ -174,7 +185,7 @@ defmodule NativeGossip.Resolve.Dialler do
 
   # Only connected nodes can say where an unheard node is.
   defp find_unheard(target) do
-    if Node.list() == [] or not may_ask_peers?() do
+    if Node.list() == [] or not enabled?() do
       :erlang
     else
       ways = [fn -> as_erlang(target) end, fn -> search_or_end_race(target) end]
@@ -185,10 +196,6 @@ defmodule NativeGossip.Resolve.Dialler do
       end
     end
   end
-
-  # A VM that is shutting down may still work for long after its topology has stopped. Meanwhile,
-  # its `global` has to dial each node that joins, or that node never finishes its start.
-  defp may_ask_peers?, do: Directory.resolving() != [] or Distribution.stopping?()
 
   # A failed search returns `:ok` too. That ends the race, and Erlang then looks for the node by
   # itself.
@@ -210,7 +217,9 @@ defmodule NativeGossip.Resolve.Dialler do
   defp by_epmd(_target, {:error, reason}), do: {:error, reason}
 
   defp as_erlang(target) do
-    with {:ok, address} <- resolve(target, :infinity), do: ask_epmd(address, target)
+    with {:ok, address} <- resolve(target, :infinity),
+         {:ok, endpoint} <- ask_epmd(address, target),
+         do: refuse_own(endpoint)
   end
 
   # If the node has left or was lost, another node may be listening on its old port. So Erlang's
@@ -293,15 +302,15 @@ defmodule NativeGossip.Resolve.Dialler do
     end
   end
 
+  defp check(endpoint, target) do
+    with {:ok, endpoint} <- refuse_own(endpoint), do: connect(endpoint, target)
+  end
+
   # Many hosts resolve unknown names to the loopback address. On the loopback, this node itself
   # may listen on the same port as the peer, or be registered in epmd under the same name. So an
-  # open port doesn't count if it is this node's own.
-  defp check(endpoint, target) do
-    if Distribution.own_listener?(endpoint) do
-      {:error, :own_listener}
-    else
-      connect(endpoint, target)
-    end
+  # endpoint doesn't count if it is this node's own.
+  defp refuse_own(endpoint) do
+    if Distribution.own_listener?(endpoint), do: {:error, :own_listener}, else: {:ok, endpoint}
   end
 
   # Only tests that the port is open. `Deadline` limits the time, and the socket closes with its

@@ -29,15 +29,40 @@ defmodule NativeGossip.Cluster.Resolve.EpmdModuleTest do
     Mesh.await_answers(beams)
   end
 
-  test "the setting ends with the last topology that needs it", %{network: network} do
+  test "the setting begins with `resolve`, and ends once the topologies and our application have",
+       %{network: network} do
     beam = Lan.beam(Lan.host(network, 1))
-    config = &[strategy: NativeGossip.Strategy, config: [port: &1, secret: "test", resolve: &2]]
-    topologies = [a: config.(4001, true), b: config.(4002, true), c: config.(4003, false)]
-    :ok = Beam.call(beam, Inside, :start_cluster, [topologies])
+    Lan.join(beam, port: 4001)
+    assert setting(beam) == nil
 
-    :ok = Beam.call(beam, Supervisor, :terminate_child, [Inside, :a])
-    assert setting(beam) == NativeGossip.Epmd
-    :ok = Beam.call(beam, Supervisor, :terminate_child, [Inside, :b])
-    Await.until("it is removed", fn -> setting(beam) end, &is_nil/1)
+    topology = {Inside, :stop_cluster, []}
+    application = {Application, :stop, [:native_gossip]}
+    stop = fn {module, function, args} -> :ok = Beam.call(beam, module, function, args) end
+    stop.(topology)
+
+    for [first, last] <- [[topology, application], [application, topology]] do
+      Lan.join(beam, secret: "test", resolve: true)
+      stop.(first)
+      assert setting(beam) == NativeGossip.Epmd
+      stop.(last)
+      Await.until("it is removed", fn -> setting(beam) end, &is_nil/1)
+    end
+
+    # As in a hot upgrade while no topology runs.
+    :ok = Beam.call(beam, Application, :start, [:native_gossip])
+    Await.until("it is back", fn -> setting(beam) end, &(&1 == NativeGossip.Epmd))
+  end
+
+  test "a node whose application has stopped still dials one that joins", %{network: network} do
+    start = &(network |> Lan.host(&1) |> Lan.room() |> Lan.child())
+    [stopped, healthy] = beams = Enum.map(1..2, start)
+    Mesh.await(beams)
+    :ok = Beam.call(stopped, Inside, :stop_application, [])
+    Lan.count_losses(healthy)
+
+    beams = [start.(3) | beams]
+    Mesh.await(beams)
+    NativeGossip.Test.Global.await_sync(beams)
+    assert Lan.losses(healthy) == []
   end
 end

@@ -41,6 +41,20 @@ defmodule NativeGossip.Cluster.Resolve.OneSeedTest do
     assert others |> Enum.flat_map(&Lan.losses/1) |> Enum.uniq() == [seed.name]
   end
 
+  test "all nodes connect although each name leads to the node that asks", %{network: network} do
+    hosts = Enum.map(1..3, &Lan.host(network, &1))
+    Enum.each(hosts, &Filter.drop_multicast/1)
+    [seed | _] = beams = Enum.map(hosts, &Lan.room/1)
+    names = [~c"room1", ~c"room2", ~c"room3"]
+    Beam.call_all(beams, :inet_db, :add_host, [{127, 0, 0, 1}, names])
+    Beam.call_all(beams, :inet_db, :set_lookup, [[:file]])
+    Lan.count_losses(seed)
+
+    Enum.each(beams, &Lan.child(&1, seeds: ["10.77.0.1"], broadcast_fallback: false))
+    Mesh.await_answers(beams)
+    assert Lan.losses(seed) == []
+  end
+
   for flag <- ["connect_all false", "dist_auto_connect never"] do
     test "with #{flag}, status and map name that flag", %{network: network} do
       hosts = Enum.map(1..3, &Lan.host(network, &1))
