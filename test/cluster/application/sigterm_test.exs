@@ -75,10 +75,10 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     [here, _there] = hosts = Enum.map(1..2, &Lan.host(context.network, &1))
     [one, peer] = start(hosts, :tcp, context.tmp_dir)
 
-    # This application stops after ours, so the socket has its timeout during the whole call.
+    # This child of kernel stops after ours, so the socket has its timeout during the whole call.
     call = [peer.name, :erlang, :send, [:inbox, :binary.copy("x", 1_500_000)]]
     last_words = LastWords.child_spec({:erpc, :call, call})
-    {:ok, _pid} = Beam.call(one, Supervisor, :start_child, [Logger.Supervisor, last_words])
+    {:ok, _pid} = Beam.call(one, Supervisor, :start_child, [:kernel_safe_sup, last_words])
 
     inbox = Beam.call(peer, :erlang, :spawn, [Process, :sleep, [:infinity]])
     true = Beam.call(peer, Process, :register, [inbox, :inbox])
@@ -135,6 +135,16 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Draining do
     Load.await_stuck(old)
     Beam.call(old, Process, :exit, [Beam.call(old, Process, :whereis, [LastWords]), :kill])
     Load.await_stop(old)
+  end
+
+  test "an application that stops after ours has connections without a timeout", context do
+    [one, peer] = start(Enum.map(1..2, &Lan.host(context.network, &1)), :tcp, context.tmp_dir)
+    {:ok, last} = Beam.call(one, Supervisor, :start_child, [Logger.Supervisor, @draining])
+    drain(one)
+
+    doing = fn -> Beam.call(one, Process, :info, [last, :current_function]) end
+    Await.until("it drains", doing, &(&1 == {:current_function, {Process, :sleep, 1}}))
+    assert timeout_ms(one, peer) == 0
   end
 
   test "the status of a node that stops doesn't blame its version of OTP", context do
