@@ -6,29 +6,58 @@ defmodule NativeGossip.Topology.SeedList do
 
   alias NativeGossip.Options
   alias NativeGossip.Topology.{Dns, Event}
-  alias NativeGossip.Util.Address
+  alias NativeGossip.Util.{Address, Clock}
 
   # In ms. At a cold start, a service's DNS name has no address until its first node is ready. So
   # for this long, a name that doesn't resolve is `expected`.
   @grace 15_000
 
-  defstruct seeds: [], addresses: %{}, failures: %{}
+  # In ms. Erlang reports a timeout of the system's resolver as `:nxdomain`, so only the duration
+  # tells the two apart. This is longer than `Dns` waits for SRV records.
+  @slow_failure 3_000
+
+  defstruct seeds: [], addresses: %{}, failures: %{}, timed_out: []
 
   @type target :: {:inet.ip_address(), :inet.port_number()}
 
-  @typedoc "`failures` has the names that don't resolve: since when, and the event that says so."
+  @typedoc """
+  `failures` has the names that don't resolve: since when, and the event that says so. `timed_out`
+  has those whose last lookup timed out, the oldest first.
+  """
   @type t :: %__MODULE__{
           seeds: [target | {name :: String.t(), :inet.port_number()}],
           addresses: %{String.t() => [:inet.ip_address()]},
-          failures: %{String.t() => {since_ms :: integer, Event.t()}}
+          failures: %{String.t() => {since_ms :: integer, Event.t()}},
+          timed_out: [String.t()]
         }
 
-  @doc "Streams `{name, answer}` as the answers come, so that a slow name delays no other."
+  @doc """
+  Streams `{name, answer}` as the answers come, so that a slow name delays no other.
+
+  The VM's resolver has four workers, and three lookups that hang are enough to block those of the
+  application. So names that have timed out go last, one at a time. The stream ends when one of
+  them times out again, and the next call continues with the rest.
+  """
   @spec look_up(t, Address.family(), (String.t(), Address.family() -> Dns.answer()), timeout) ::
           Enumerable.t()
   def look_up(list, family, resolver, timeout) do
     names = for {host, _port} <- list.seeds, is_binary(host), uniq: true, do: host
+    ask = &resolve_all(&1, family, resolver, timeout)
+    Stream.concat(ask.(names -- list.timed_out), until_timeout(list.timed_out, ask))
+  end
 
+  defp until_timeout(names, ask) do
+    Stream.unfold(names, fn
+      [] ->
+        nil
+
+      [name | rest] ->
+        [{^name, answer}] = Enum.to_list(ask.([name]))
+        {{name, answer}, if(answer == {:error, :timeout}, do: [], else: rest)}
+    end)
+  end
+
+  defp resolve_all(names, family, resolver, timeout) do
     names
     |> Task.async_stream(&{&1, resolve(&1, family, resolver)},
       max_concurrency: Options.max_seeds(),
@@ -44,7 +73,11 @@ defmodule NativeGossip.Topology.SeedList do
   end
 
   defp resolve(name, family, resolver) do
-    resolver.(name, family)
+    began = Clock.now()
+
+    with {:error, :nxdomain} <- resolver.(name, family) do
+      {:error, if(Clock.now() - began >= @slow_failure, do: :timeout, else: :nxdomain)}
+    end
   catch
     _kind, reason -> {:error, reason}
   end
@@ -61,14 +94,20 @@ defmodule NativeGossip.Topology.SeedList do
           now_ms :: integer
         ) ::
           {Event.t(), t}
-  def learn(list, name, {:ok, addresses}, peers, _now) do
+  def learn(list, name, answer, peers, now) do
+    others = List.delete(list.timed_out, name)
+    timed_out = if answer == {:error, :timeout}, do: others ++ [name], else: others
+    record(%{list | timed_out: timed_out}, name, answer, peers, now)
+  end
+
+  defp record(list, name, {:ok, addresses}, peers, _now) do
     event = {:seed_resolved, %{name: name, addresses: addresses}}
     kept = Enum.filter(Map.get(list.addresses, name, []), &(&1 in peers))
     list = %{list | addresses: Map.put(list.addresses, name, :lists.usort(addresses ++ kept))}
     {event, %{list | failures: Map.delete(list.failures, name)}}
   end
 
-  def learn(list, name, {:error, reason}, _peers, now) do
+  defp record(list, name, {:error, reason}, _peers, now) do
     {since, _earlier_event} = Map.get(list.failures, name, {now, nil})
     event = {:seed_unresolved, %{name: name, reason: reason, expected: now - since < @grace}}
     {event, %{list | failures: Map.put(list.failures, name, {since, event})}}
@@ -126,7 +165,7 @@ defmodule NativeGossip.Topology.SeedList do
   @doc """
   The time until the next lookup, in ms. Replicas that start together may each find only their own
   address at first. So the long pause only applies once every name resolves to the address of a
-  connected peer.
+  connected peer. The pause is short while names that have timed out wait for their turn.
   """
   @spec pause(t, peers :: [:inet.ip_address()]) :: 1_000 | 5_000 | 30_000
   def pause(list, peers) do
@@ -134,6 +173,7 @@ defmodule NativeGossip.Topology.SeedList do
 
     cond do
       Enum.any?(warnings(list), &match?({:seed_unresolved, %{expected: true}}, &1)) -> 1_000
+      length(list.timed_out) > 1 -> 1_000
       list.failures == %{} and Enum.all?(list.addresses, leads_to_peer?) -> 30_000
       true -> 5_000
     end

@@ -70,6 +70,40 @@ defmodule NativeGossip.Topology.SeedListTest do
              SeedList.warnings(answer(list("hangs"), nil, timeout: 1))
   end
 
+  # Runs a round in which the lookups of `dead` time out. Returns the names in the order of their
+  # answers.
+  defp round(list, dead) do
+    resolver = fn
+      "unknown", _family -> {:error, :nxdomain}
+      name, _family -> if name in dead, do: {:error, :timeout}, else: {:ok, [@app]}
+    end
+
+    list
+    |> SeedList.look_up(:inet, resolver, :infinity)
+    |> Enum.map_reduce(list, fn {name, answer}, list ->
+      {name, list |> SeedList.learn(name, answer, [], 0) |> elem(1)}
+    end)
+  end
+
+  test "names that have timed out go last and take turns, until they answer again" do
+    dead = ~w(a b c)
+    assert {[_, _, _, _], list} = round(list(dead ++ ["unknown"]), dead)
+    assert {["unknown", first], list} = round(list, dead)
+    assert {["unknown", second], list} = round(list, dead)
+    assert {["unknown", third], list} = round(list, dead)
+    assert Enum.sort([first, second, third]) == dead
+
+    assert {["unknown", ^first, ^second, ^third], list} = round(list, [])
+    assert {[_, _, _, _], _list} = round(list, dead)
+  end
+
+  @tag :slow
+  test "a name that takes seconds to be unknown has timed out" do
+    resolver = fn _name, _family -> with :ok <- Process.sleep(3_000), do: {:error, :nxdomain} end
+    answers = SeedList.look_up(list("off.local"), :inet, resolver, :infinity)
+    assert Enum.to_list(answers) == [{"off.local", {:error, :timeout}}]
+  end
+
   test "only 256 targets are used, starting with the configured addresses" do
     many = for a <- 0..3, b <- 0..99, do: {10, 0, a, b}
     list = answer(list(["app", "10.1.0.1"]), {:ok, many})
