@@ -48,6 +48,9 @@ defmodule NativeGossip.Diagnosis.Prober do
     prober = self()
     _ = if dialled_by_erlang?(entry, name), do: spawn_link(fn -> examine(entry, name, prober) end)
     {:noreply, state}
+  rescue
+    # The VM has no room for another process. The core will ask again.
+    SystemLimitError -> {:noreply, state}
   end
 
   def handle_cast({:found, %{node: node} = result, new_problem?}, state) do

@@ -55,6 +55,9 @@ defmodule NativeGossip.Topology.Connections do
     else
       %{connections | connector: Connector.start(connections.connector, node, connect)}
     end
+  rescue
+    # The VM has no room for another process.
+    SystemLimitError -> report(connections, node, :unreachable)
   end
 
   @spec handle(t, message :: term) :: t

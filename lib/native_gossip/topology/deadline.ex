@@ -52,6 +52,9 @@ defmodule NativeGossip.Topology.Deadline do
         Process.exit(pid, :kill)
         {:error, :timeout}
     end
+  rescue
+    # The VM has no room for another process.
+    SystemLimitError -> {:error, :system_limit}
   end
 
   defp start_next([], [], _head_start), do: {:error, :all_failed}

@@ -13,6 +13,11 @@ defmodule NativeGossip.Topology.Seeds do
   # answer.
   @timeout_ms 10_000
 
+  # A round of lookups starts processes. If the VM has no room for them, this one would crash
+  # again and again, and take the topology down. So the round waits until this many are free.
+  @spare_processes 500
+  @retry_ms 1_000
+
   # `reported` maps each host name to its `Throttle` history, which limits the events about that
   # name. The history of the `:seeds_cut` event is under the key `:too_many_addresses`.
   @enforce_keys [:entry, :list]
@@ -28,16 +33,22 @@ defmodule NativeGossip.Topology.Seeds do
   end
 
   @impl true
-  def handle_info(:round, %{entry: entry} = state) do
-    family = Address.family(entry.options.multicast_addr)
-    answers = SeedList.look_up(state.list, family, &Dns.seed/2, @timeout_ms)
-    peers = connected_addresses(entry)
-    state = Enum.reduce(answers, state, &learn(&2, &1, peers))
-    Process.send_after(self(), :round, SeedList.pause(state.list, peers))
+  def handle_info(:round, state) do
+    free = :erlang.system_info(:process_limit) - :erlang.system_info(:process_count)
+    {state, pause} = if free >= @spare_processes, do: look_up(state), else: {state, @retry_ms}
+    Process.send_after(self(), :round, pause)
     {:noreply, state}
   end
 
   def handle_info(_stray, state), do: {:noreply, state}
+
+  defp look_up(%{entry: entry} = state) do
+    family = Address.family(entry.options.multicast_addr)
+    answers = SeedList.look_up(state.list, family, &Dns.seed/2, @timeout_ms)
+    peers = connected_addresses(entry)
+    state = Enum.reduce(answers, state, &learn(&2, &1, peers))
+    {state, SeedList.pause(state.list, peers)}
+  end
 
   defp learn(state, {name, answer}, peers) do
     now = Clock.now()
