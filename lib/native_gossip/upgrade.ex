@@ -9,12 +9,17 @@ defmodule NativeGossip.Upgrade do
   # by one.
 
   alias NativeGossip.{Epmd, Native}
+  alias NativeGossip.Diagnosis.Witness
   alias NativeGossip.Options.Redacted
-  alias NativeGossip.Topology.Directory
+  alias NativeGossip.Topology.{Directory, LogFilter}
 
   # The key of a persistent term that lists the stopped strategies as `{supervisor, child_id}`.
   # Another version of this module reads it, so keep the format.
   @stopped __MODULE__
+
+  # The id of the telemetry handler that writes our log. `NativeGossip.Telemetry` may be of
+  # another version, so this module can't ask it.
+  @log "native_gossip.log"
 
   # In ms. Only a safeguard: a loop ends within milliseconds of its strategy.
   @loops_timeout 5_000
@@ -66,6 +71,7 @@ defmodule NativeGossip.Upgrade do
     # The result of `:application.info/0` isn't documented. Such calls belong in `Otp`, but at
     # this point that module is still the old version, which may lack the function.
     restart_type = :application.info()[:started][:native_gossip]
+    removed = if restart_type, do: removed_log_hooks(), else: []
     if restart_type, do: :ok = Application.stop(:native_gossip)
 
     file = Application.app_dir(:native_gossip, "ebin/native_gossip.app")
@@ -89,8 +95,24 @@ defmodule NativeGossip.Upgrade do
     Enum.each(dropped, &:code.delete/1)
 
     if restart_type, do: :ok = Application.start(:native_gossip, restart_type)
-    :ok
+    Enum.each(removed, &remove/1)
   end
+
+  # The application adds these when it starts, and the user may have removed them since. Versions
+  # without `LogFilter` have other ids for them, so there a missing id means nothing.
+  defp removed_log_hooks do
+    present = [
+      log: Enum.any?(:telemetry.list_handlers([:native_gossip]), &(&1.id == @log)),
+      handler: Witness in :logger.get_handler_ids(),
+      filter: List.keymember?(:logger.get_primary_config().filters, LogFilter, 0)
+    ]
+
+    for {hook, false} <- present, :erlang.module_loaded(LogFilter), do: hook
+  end
+
+  defp remove(:log), do: :telemetry.detach(@log)
+  defp remove(:handler), do: :logger.remove_handler(Witness)
+  defp remove(:filter), do: :logger.remove_primary_filter(LogFilter)
 
   defp loaded_beside(module) do
     folder = Path.dirname(:code.which(module))

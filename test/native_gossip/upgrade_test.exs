@@ -10,7 +10,9 @@ defmodule NativeGossip.UpgradeTest do
   alias NativeGossip.Dev.{Await, Beam, Encounters, Epmd, FreePort, Inside, Mesh}
   alias NativeGossip.{Events, Native}
   alias NativeGossip.Dev.Lan
+  alias NativeGossip.Diagnosis.Witness
   alias NativeGossip.Test.Topology
+  alias NativeGossip.Topology.LogFilter
 
   @moduletag :tmp_dir
 
@@ -71,6 +73,22 @@ defmodule NativeGossip.UpgradeTest do
     Await.until("it has restarted", running, &match?([lan: pid] when pid != strategy, &1))
   end
 
+  test "what the user has removed from the log stays off, and the rest stays on", context do
+    beam = start(1, context)
+    original = to_string(Beam.call(beam, :code, :lib_dir, [:native_gossip]))
+    version = version(beam)
+
+    :ok = Beam.call(beam, NativeGossip.Telemetry, :detach_log, [])
+    assert {:ok, []} = upgrade(beam, newer_version(context.tmp_dir), to: @newer)
+    assert log_hooks(beam) == %{log: false, handler: true, filter: true}
+
+    :ok = Beam.call(beam, NativeGossip.Telemetry, :attach_log, [])
+    :ok = Beam.call(beam, :logger, :remove_handler, [Witness])
+    :ok = Beam.call(beam, :logger, :remove_primary_filter, [LogFilter])
+    assert {:ok, []} = upgrade(beam, original, before: @newer, to: version)
+    assert log_hooks(beam) == %{log: true, handler: false, filter: false}
+  end
+
   test "net_kernel survives an upgrade while it dials", context do
     beam = start(1, context, resolve: true)
     net_kernel = Beam.call(beam, Process, :whereis, [:net_kernel])
@@ -110,7 +128,7 @@ defmodule NativeGossip.UpgradeTest do
 
   test "the epmd module and the log's filter and handler work without our other modules" do
     beam = Beam.start_link()
-    hooks = [NativeGossip.Epmd, NativeGossip.Topology.LogFilter, NativeGossip.Diagnosis.Witness]
+    hooks = [NativeGossip.Epmd, LogFilter, Witness]
 
     :ok =
       Beam.call(beam, :code, :ensure_modules_loaded, [[Beam, NativeGossip.Dev.LogLines | hooks]])
@@ -183,6 +201,14 @@ defmodule NativeGossip.UpgradeTest do
     else
       Beam.call(beam, :release_handler, :upgrade_app, [:native_gossip, to_charlist(folder)])
     end
+  end
+
+  defp log_hooks(beam) do
+    %{
+      log: Beam.call(beam, :telemetry, :list_handlers, [[:native_gossip]]) != [],
+      handler: Witness in Beam.call(beam, :logger, :get_handler_ids, []),
+      filter: Beam.call(beam, :logger, :get_primary_config, []).filters[LogFilter] != nil
+    }
   end
 
   defp version(beam), do: to_string(Beam.call(beam, Application, :spec, [:native_gossip, :vsn]))
