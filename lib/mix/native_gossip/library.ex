@@ -6,6 +6,7 @@ defmodule Mix.NativeGossip.Library do
   alias Mix.NativeGossip.Target
 
   @folder "precompiled"
+  @metadata ~w(metadata --no-deps --format-version 1)
   @build ~w(
     build --release --locked --quiet --package native_gossip_nif
     --message-format json-render-diagnostics
@@ -64,7 +65,6 @@ defmodule Mix.NativeGossip.Library do
   end
 
   defp build!(why, quiet?) do
-    arguments = @build ++ features()
     failed = "#{why}\nSo it is built from source, but"
 
     if Target.unknown_to_cargo?() do
@@ -79,7 +79,12 @@ defmodule Mix.NativeGossip.Library do
 
     if not quiet?, do: Mix.shell().info("Compiling the Rust library, which can take a minute")
 
-    case System.cmd(cargo, arguments, env: flags()) do
+    # Tests set this to `portable`, which makes Linux run the socket code of other systems.
+    features = System.get_env("NATIVE_GOSSIP_FEATURES", "")
+    folder = Path.join(target_folder(cargo), features)
+    arguments = @build ++ ["--features=#{features}", "--target-dir", folder]
+
+    case System.cmd(cargo, arguments, env: [{"CARGO_BUILD_BUILD_DIR", folder} | flags()]) do
       {output, 0} -> File.read!(library_path(output))
       {_, _status} -> Mix.raise("#{failed} cargo failed; see above.\n#{remedy()}")
     end
@@ -98,13 +103,19 @@ defmodule Mix.NativeGossip.Library do
     end
   end
 
-  # Tests set NATIVE_GOSSIP_FEATURES to `portable`, which makes Linux run the socket code of other
-  # systems. Each set of features gets its own target folder, because cargo would confuse two
-  # builds of the library in the same one.
-  defp features do
-    case System.get_env("NATIVE_GOSSIP_FEATURES", "") do
-      "" -> []
-      features -> ["--features", features, "--target-dir", "target/#{features}"]
+  # The library's file has the same name in every version and with any features, and cargo doesn't
+  # notice if another build has replaced it. So no two builds may share a folder, neither for
+  # their results nor for intermediate files. If the user has moved the target folder, other
+  # projects may use it too, and this checkout gets a subfolder.
+  defp target_folder(cargo) do
+    own = Path.expand("target")
+    {output, _status} = System.cmd(cargo, @metadata, stderr_to_stdout: true)
+
+    with [_, path] <- Regex.run(~r/"target_directory":"([^"]+)"/, output),
+         moved when moved != own <- Path.expand(unescape(path)) do
+      Path.join(moved, "native_gossip-#{Mix.Project.config()[:version]}-#{:erlang.phash2(own)}")
+    else
+      _own_or_unknown -> own
     end
   end
 
@@ -114,8 +125,10 @@ defmodule Mix.NativeGossip.Library do
     [_, path] =
       Regex.run(~r/"name":"native_gossip_nif".*"filenames":\["([^"]+\.(?:so|dylib|dll))"/, output)
 
-    String.replace(path, "\\\\", "\\")
+    unescape(path)
   end
+
+  defp unescape(path), do: String.replace(path, "\\\\", "\\")
 
   defp remedy do
     [_, version] = Regex.run(~r/^rust-version = "(.+)"/m, File.read!("Cargo.toml"))

@@ -154,6 +154,23 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
       assert Library.fetch!(quiet: true) == "-g -C target-feature=-crt-static\n"
     end
 
+    test "has its own folder in a target folder that other projects share", %{tmp_dir: package} do
+      # This cargo builds a library that contains the arguments.
+      File.write!("cargo", """
+      #!/bin/sh
+      [ "$1" = metadata ] && echo '{"target_directory":"/shared"}' && exit
+      echo "$@" >arguments.so
+      echo '"name":"native_gossip_nif","filenames":["arguments.so"]'
+      """)
+
+      File.chmod!("cargo", 0o755)
+      System.put_env("NATIVE_GOSSIP_BUILD", "1")
+      folder = fn -> Regex.run(~r"--target-dir /shared/\S+", Library.fetch!(quiet: true)) end
+      assert [_] = own = folder.()
+      assert folder.() == own
+      assert File.cd!(Path.join(package, "_build"), folder) not in [own, nil]
+    end
+
     test "refuses a damaged library" do
       System.put_env("CARGO_BUILD_TARGET", "x86_64-unknown-linux-gnu")
       File.write!("precompiled/x86_64-unknown-linux-gnu", "damaged")
