@@ -147,6 +147,20 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Draining do
     assert timeout_ms(one, peer) == 0
   end
 
+  test "a node stops beside a frozen peer if -shutdown_time ends an application", context do
+    args = ~w(-kernel net_ticktime 3600 -shutdown_time 8000)
+    start = &(context.network |> Lan.host(&1) |> Lan.room(args: args) |> Lan.child())
+    [one, frozen] = beams = Enum.map(1..2, start)
+    Mesh.await(beams)
+    {:ok, _last} = Beam.call(one, Supervisor, :start_child, [Logger.Supervisor, @draining])
+
+    OsProcess.freeze(frozen.os_pid)
+    on_exit(fn -> OsProcess.kill(frozen.os_pid) end)
+    Load.flood(one, frozen)
+    Load.await_stuck(one)
+    Load.await_stop(one)
+  end
+
   test "the status of a node that stops doesn't blame its version of OTP", context do
     [beam] = start([Lan.host(context.network, 1)], :tcp, context.tmp_dir, [child(), @draining])
     drain(beam)
