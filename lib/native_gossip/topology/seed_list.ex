@@ -82,6 +82,17 @@ defmodule NativeGossip.Topology.SeedList do
     _kind, reason -> {:error, reason}
   end
 
+  @doc "Among the names that have timed out, lets those go first that seem to be back."
+  @spec prefer(t, back? :: (String.t() -> boolean)) :: t
+  def prefer(%{timed_out: [_, _ | _] = names} = list, back?) do
+    options = [max_concurrency: length(names), timeout: :infinity]
+    answers = Task.async_stream(names, back?, options)
+    back = for {name, {:ok, true}} <- Enum.zip(names, answers), do: name
+    %{list | timed_out: back ++ (names -- back)}
+  end
+
+  def prefer(list, _back?), do: list
+
   @doc """
   Records the DNS answer for a name, and returns the event that describes it. `peers` are the
   addresses of the connected peers.

@@ -6,16 +6,16 @@ defmodule NativeGossip.Topology.Seeds do
   use GenServer
 
   alias NativeGossip.Native
-  alias NativeGossip.Topology.{Dns, Entry, Loop, Reporter, SeedList, Throttle}
+  alias NativeGossip.Topology.{Deadline, Dns, Entry, Loop, Reporter, SeedList, Throttle}
   alias NativeGossip.Util.{Address, Clock}
 
   # A resolver only asks its second name server after 5 s, so this leaves time for that one to
   # answer.
   @timeout_ms 10_000
 
-  # A round of lookups starts processes. If the VM has no room for them, this one would crash
-  # again and again, and take the topology down. So the round waits until this many are free.
-  @spare_processes 500
+  # A name server that works answers within this time.
+  @answer_ms 400
+
   @retry_ms 1_000
 
   # `reported` maps each host name to its `Throttle` history, which limits the events about that
@@ -34,20 +34,32 @@ defmodule NativeGossip.Topology.Seeds do
 
   @impl true
   def handle_info(:round, state) do
-    free = :erlang.system_info(:process_limit) - :erlang.system_info(:process_count)
-    {state, pause} = if free >= @spare_processes, do: look_up(state), else: {state, @retry_ms}
+    {state, pause} = if room?(), do: look_up(state), else: {state, @retry_ms}
     Process.send_after(self(), :round, pause)
     {:noreply, state}
   end
 
   def handle_info(_stray, state), do: {:noreply, state}
 
+  # A round of lookups starts processes. If the VM has no room for them, this one would crash
+  # again and again, and take the topology down.
+  defp room?, do: :erlang.system_info(:process_count) < 0.99 * :erlang.system_info(:process_limit)
+
   defp look_up(%{entry: entry} = state) do
     family = Address.family(entry.options.multicast_addr)
-    answers = SeedList.look_up(state.list, family, &Dns.seed/2, @timeout_ms)
+    list = SeedList.prefer(state.list, &back?(&1, family))
+    answers = SeedList.look_up(list, family, &Dns.seed/2, @timeout_ms)
     peers = connected_addresses(entry)
     state = Enum.reduce(answers, state, &learn(&2, &1, peers))
     {state, SeedList.pause(state.list, peers)}
+  end
+
+  # Asks the name server directly, which takes no worker of the VM's resolver. That can't replace
+  # a lookup, because the system may have other sources of names, such as mDNS.
+  defp back?(name, family) do
+    types = [if(family == :inet, do: :a, else: :aaaa), :srv]
+    queries = for type <- types, do: fn -> :inet_res.getbyname(~c"#{name}", type) end
+    match?({:ok, _records}, Deadline.first(queries, @answer_ms, @answer_ms))
   end
 
   defp learn(state, {name, answer}, peers) do

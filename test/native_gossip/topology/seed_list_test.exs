@@ -97,6 +97,13 @@ defmodule NativeGossip.Topology.SeedListTest do
     assert {[_, _, _, _], _list} = round(list, dead)
   end
 
+  test "a name that is back doesn't wait for its turn" do
+    names = for n <- 1..20, do: "host#{n}"
+    {order, list} = round(list(names), names)
+    last = List.last(order)
+    assert {[^last, _dead], _list} = round(SeedList.prefer(list, &(&1 == last)), names -- [last])
+  end
+
   @tag :slow
   test "a name that takes seconds to be unknown has timed out" do
     resolver = fn _name, _family -> with :ok <- Process.sleep(3_000), do: {:error, :nxdomain} end
