@@ -39,12 +39,30 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   end
 
   defp retry!(application, topology, deadline) do
-    snapshot = snapshot(topology || Directory.default_name())
-
-    with {:error, reason} <- judge(application, snapshot) do
+    with {:error, reason} <- judge(application, best_snapshot(topology)) do
       if Clock.now() >= deadline, do: raise(reason)
       Process.sleep(min(@pause, max(deadline - Clock.now(), 0)))
       retry!(application, topology, deadline)
+    end
+  end
+
+  # One topology that has joined is enough. In a round that changes a label, the first host only
+  # joins through the old one.
+  defp best_snapshot(wanted) do
+    case Enum.filter(Directory.all(), &(wanted in [nil, &1.topology, &1.strategy])) do
+      [] -> snapshot(wanted || :lan)
+      entries -> entries |> Enum.map(&Snapshot.take(&1, :causes)) |> Enum.min_by(&rank/1)
+    end
+  end
+
+  # If none has joined, the one that has come furthest has the most telling error.
+  defp rank({:error, _exception}), do: 3
+
+  defp rank({:ok, snapshot} = taken) do
+    cond do
+      check_joined(taken) == :ok -> 0
+      snapshot.peers != [] -> 1
+      true -> 2
     end
   end
 
@@ -87,10 +105,15 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
 
   defp check_joined({:error, exception}), do: {:error, exception.message}
 
-  defp check_joined({:ok, %{peers: peers, status: status}}) do
-    joined? = &(&1.state == :connected and Thresholds.recent?(&1.heard_ms, status.interval_ms))
+  defp check_joined({:ok, %{status: %{draining: true} = status}}) do
+    {:error, "topology #{inspect(status.topology)} is drained. Restart the node to rejoin"}
+  end
 
-    if Enum.any?(peers, joined?) do
+  defp check_joined({:ok, %{peers: peers, status: status}}) do
+    # A hidden peer may be a console that has started the application.
+    visible = Enum.filter(peers, &(&1.state == :connected and not &1.hidden))
+
+    if Enum.any?(visible, &Thresholds.recent?(&1.heard_ms, status.interval_ms)) do
       :ok
     else
       problem = "topology #{inspect(status.topology)} isn't connected to a peer that it hears"

@@ -38,6 +38,30 @@ defmodule NativeGossip.Diagnosis.DeployCheckTest do
   end
 
   @tag :slow
+  test "any topology can pass it, unless one is named or all are drained", %{a: a} = context do
+    for options <- [[topology: :old], [topology: :old], [cluster: "new"]],
+        do: Lan.child(a, options ++ context.config)
+
+    Lan.child(context.b, context.config)
+    assert check(a, :logger, timeout: 60_000) == :ok
+    assert check(a, :logger, topology: :old) == :ok
+    assert reason(a, :logger, topology: :lan, timeout: 0) =~ "topology :lan isn't connected"
+
+    for {_name, pid} <- Beam.call(a, NativeGossip, :topologies, []),
+        do: Beam.call(a, NativeGossip, :drain, [pid])
+
+    assert reason(a, :logger) =~ "topology :old is drained"
+  end
+
+  @tag :slow
+  test "a hidden peer doesn't count", %{a: a, b: b} = context do
+    true = Beam.call(b, :net_kernel, :hidden_connect_node, [a.name])
+    Enum.each([a, b], &Lan.join(&1, context.config))
+    Await.until("it is a peer", fn -> Lan.status(a).peers.connected end, &(&1 == 1))
+    assert reason(a, :logger) =~ "[hidden]"
+  end
+
+  @tag :slow
   test "it says what Await waits for", %{a: a} = context do
     Lan.join(a, context.config)
     :ok = Beam.call(a, :application, :load, [{:application, :my_app, []}])
