@@ -39,6 +39,8 @@ defmodule NativeGossip.Diagnosis.Snapshot do
 
   @spec take(Entry.t(), wanted) :: {:ok, t} | {:error, Exception.t()}
   def take(entry, wanted) do
+    entry = Directory.receiver(entry)
+
     warnings =
       Enum.concat([
         NodeWatch.warnings(entry),

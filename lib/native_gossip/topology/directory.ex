@@ -48,11 +48,27 @@ defmodule NativeGossip.Topology.Directory do
   end
 
   defp clash(%{topology: name} = entry, %{topology: name} = other) do
-    if {entry.options, entry.fingerprint} != {other.options, other.fingerprint},
-      do: :topology_twice
+    if not duplicate?(entry, other), do: :topology_twice
   end
 
   defp clash(entry, other), do: if(entry.fingerprint == other.fingerprint, do: :same_topology)
+
+  defp duplicate?(entry, other) do
+    keys = [:topology, :options, :fingerprint]
+    Map.take(entry, keys) == Map.take(other, keys)
+  end
+
+  @doc """
+  The entry that receives a topology's heartbeats. That is this one, unless an umbrella runs the
+  same topology twice with seeds, because only one socket on a port gets a seed's packets.
+  """
+  @spec receiver(Entry.t()) :: Entry.t()
+  def receiver(entry) do
+    case Enum.filter(all(), &(entry.options.seeds != [] and duplicate?(entry, &1))) do
+      [_, _ | _] = entries -> Enum.max_by(entries, &Native.counters(&1.native).accepted)
+      _only_this_one -> entry
+    end
+  end
 
   @doc "All running topologies, sorted by name."
   @spec all() :: [Entry.t()]
