@@ -21,10 +21,11 @@ const RECEIVE_BUFFER: usize = 1 << 20;
 /// for 3 s. Linux only grants 213 KB of this request, and counts each packet twice.
 const SEND_BUFFER: usize = 1 << 18;
 
-/// Opens the socket that receives, which has joined no group yet.
+/// Opens the socket that receives, which has joined no group yet. `customise` runs before the bind.
 pub(crate) fn open(
     config: &NetworkConfig,
     address: SocketAddr,
+    customise: fn(&Socket),
 ) -> Result<UdpSocket, (SocketStep, io::Error)> {
     let domain = Domain::for_address(address);
     let socket = Socket::new(domain, Type::DGRAM, Some(Protocol::UDP));
@@ -32,6 +33,7 @@ pub(crate) fn open(
     share_port(&socket)?;
     attempt(SocketStep::Nonblocking, socket.set_nonblocking(true))?;
     set_extras(&socket, config);
+    customise(&socket);
     attempt(SocketStep::Bind, socket.bind(&address.into()))?;
     Ok(UdpSocket::from_std(socket.into()))
 }
@@ -65,6 +67,15 @@ fn share_port(socket: &Socket) -> Result<(), (SocketStep, io::Error)> {
     #[cfg(all(unix, not(any(target_os = "linux", target_os = "solaris", target_os = "illumos"))))]
     attempt(SocketStep::ReusePort, socket.set_reuse_port(true))?;
     Ok(())
+}
+
+/// Makes an IPv6 socket the last choice for unicast packets to its port.
+///
+/// Linux gives such a packet to the first socket in the port's list. It adds a new one at the
+/// front, unless that is an IPv6 socket with SO_REUSEPORT.
+#[cfg(target_os = "linux")]
+pub(crate) fn rank_last(socket: &Socket) {
+    let _ = socket.set_reuse_port(true);
 }
 
 /// Sets the options that aren't essential: heartbeats still arrive without them. Errors are

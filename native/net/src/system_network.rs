@@ -78,8 +78,16 @@ impl SystemNetwork {
     }
 
     fn open_at(&mut self, address: SocketAddr) -> Result<(), (SocketStep, SystemError)> {
+        self.open_with(address, |_| {})
+    }
+
+    fn open_with(
+        &mut self,
+        address: SocketAddr,
+        customise: fn(&socket2::Socket),
+    ) -> Result<(), (SocketStep, SystemError)> {
         self.close();
-        let opened = socket::open(&self.config, address).and_then(|mut socket| {
+        let opened = socket::open(&self.config, address, customise).and_then(|mut socket| {
             let watched = self.poller.watch(&mut socket, SOCKET);
             watched.map(|()| socket).map_err(|error| (SocketStep::Watch, error))
         });
@@ -97,6 +105,11 @@ impl Network for SystemNetwork {
     /// there, and no unicast. If the system doesn't allow that, the socket is bound to a random
     /// port instead, where it hears nothing.
     fn open_aside(&mut self) -> Result<(), (SocketStep, SystemError)> {
+        // Bound to a link-local group, it would only hear one interface. Linux has a better way.
+        #[cfg(target_os = "linux")]
+        if self.config.multicast_addr.is_ipv6() {
+            return self.open_with(self.config.bind_address(), socket::rank_last);
+        }
         // Open the socket normally first, so that a wrong `if_addr` or a port that is taken causes
         // the same error as on any other node.
         self.open()?;
