@@ -41,7 +41,7 @@ defmodule NativeGossip.Doctor do
     * `:to`: tests unicast and multicast to this host, where another doctor runs with
       `answer: true`.
     * `:answer`: answers such tests, by default for 60 seconds. Meanwhile, nodes on this host may
-      miss unicast heartbeats.
+      miss unicast heartbeats. If this node does, the report shows its state before the test.
     * `:progress`: a function that is called with a line before each step.
 
   Raises `ArgumentError` if an option is invalid or the topology is unknown, and `RuntimeError` if

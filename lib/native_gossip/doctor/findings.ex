@@ -6,9 +6,12 @@ defmodule NativeGossip.Doctor.Findings do
   alias NativeGossip.Diagnosis.{StatusRules, Table, Thresholds}
   alias NativeGossip.Doctor.Examination
   alias NativeGossip.Options.Enabled
+  alias NativeGossip.Topology.Event
   alias NativeGossip.Util.Address
 
   @of_connections [:not_connected | Table.codes(:connection)]
+
+  @of_other_clusters [:cluster, :filtered | Event.foreign_causes()]
 
   # A doctor that lacks the nodes' config may listen on the wrong port, or with the wrong secret
   # or label. It would then get these findings even in a healthy cluster.
@@ -28,9 +31,8 @@ defmodule NativeGossip.Doctor.Findings do
 
     own = for {code, details} <- observed, do: new(code, details, facts.setup)
     all = of_status(facts) ++ of_probes(facts) ++ own
-    alone? = alone?(facts)
-    all = if alone?, do: StatusRules.add_alone(all, facts.status, facts.setup), else: all
-    {notes, findings} = all |> Finding.sort() |> Enum.split_with(&note?(&1, alone?))
+    all = if alone?(facts), do: StatusRules.add_alone(all, facts.status, facts.setup), else: all
+    {notes, findings} = all |> Finding.sort() |> Enum.split_with(&note?(&1, facts))
 
     cond do
       facts.disabled? ->
@@ -67,18 +69,22 @@ defmodule NativeGossip.Doctor.Findings do
   defp local?(peer), do: peer.address != nil and Address.local?(peer.address)
 
   # Refused packets from another cluster are only a note if this host has peers. If it has none,
-  # they may come from its own cluster, with a secret that doesn't match.
-  defp note?(finding, alone?) do
-    StatusRules.advice?(finding) or (not alone? and of_other_cluster?(finding))
-  end
+  # they may come from its own cluster, with a secret or a label that doesn't match.
+  defp note?(%{code: code, level: :info}, facts) when code in @of_other_clusters,
+    do: not alone?(facts)
 
-  # The status lowers the level of refusals that it attributes to another cluster, so their level
-  # differs from the table's.
-  defp of_other_cluster?(%{facts: %{cause: _refusal}} = finding) do
-    finding.level != Table.level(finding.code)
-  end
+  # Outside a node, the doctor hears nothing that is sent to a seed, so silence proves nothing.
+  defp note?(%{code: :alone}, %{status: %{node: nil}} = facts), do: facts.setup.seeds?
 
-  defp of_other_cluster?(_finding), do: false
+  # The doctor's own socket hears the group whatever `if_addr` says. The nodes need seeds instead.
+  defp note?(%{code: :bound_to_one_address}, %{status: %{node: nil}} = facts),
+    do: facts.setup.seeds?
+
+  # A hidden peer that isn't among the nodes is a console.
+  defp note?(%{code: :hidden, nodes: [name]}, facts),
+    do: not alone?(facts) and name not in ["#{facts.ours}" | Enum.map(facts.nodes, & &1.name)]
+
+  defp note?(finding, _facts), do: StatusRules.advice?(finding)
 
   defp without_guesses(findings, setup) do
     case Enum.split_with(findings, &(&1.code in @need_config)) do

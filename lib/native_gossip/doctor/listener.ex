@@ -22,7 +22,8 @@ defmodule NativeGossip.Doctor.Listener do
 
   @spec open(Plan.t()) :: t
   def open(%Plan{running: nil} = plan) do
-    native = Loop.open(bind_to_group(plan.options), nil, :doctor)
+    native = Loop.open(plan.options, nil, :doctor)
+    :ok = Native.set_unicast(native, not can_leave_unicast?(plan.options))
     seeds = resolve(plan.options)
     :ok = Native.set_seeds(native, SeedList.targets(seeds))
     {:own, native, plan, SeedList.describe(seeds)}
@@ -47,16 +48,14 @@ defmodule NativeGossip.Doctor.Listener do
     }
   end
 
-  # If several sockets share a port, only one of them gets each unicast packet. So on Unix, with
-  # IPv4 multicast and the default `if_addr`, the doctor binds its socket to the group's address.
-  # It then can't take unicast packets away from the nodes on this host.
-  defp bind_to_group(options) do
-    unix? = match?({:unix, _name}, :os.type())
-
-    if unix? and not options.broadcast_only and options.if_addr == {0, 0, 0, 0} do
-      %{options | if_addr: options.multicast_addr}
-    else
-      options
+  # If several sockets share a port, only one of them gets each unicast packet. So the doctor
+  # leaves those to the nodes on this host, wherever it can do that and still hear all other
+  # heartbeats.
+  defp can_leave_unicast?(options) do
+    case :os.type() do
+      {:unix, :linux} -> true
+      {:unix, _other} -> not options.broadcast_only and options.if_addr == {0, 0, 0, 0}
+      {:win32, _nt} -> false
     end
   end
 
@@ -106,16 +105,12 @@ defmodule NativeGossip.Doctor.Listener do
   end
 
   @doc """
-  Returns the addresses and the port at which a node with the option `resolve` would dial a peer.
-  Returns nil if the doctor listens through a running topology, because a probe then asks that
-  topology itself.
+  Returns the addresses and the port in a peer's heartbeats. Returns nil if the doctor listens
+  through a running topology, because a probe then asks that topology itself.
   """
   @spec place(t, name :: String.t()) :: Native.place() | nil
-  def place({:own, native, %Plan{options: %{resolve: true}}, _seeds}, name) do
-    Native.place(native, name)
-  end
-
-  def place(_listener, _name), do: nil
+  def place({:own, native, _plan, _seeds}, name), do: Native.place(native, name)
+  def place({:running, _entry}, _name), do: nil
 
   defp serve(native) do
     {_status, _events} = Native.serve(native, :nonode@nohost, _debug? = false, @slice)

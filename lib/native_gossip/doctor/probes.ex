@@ -1,0 +1,89 @@
+defmodule NativeGossip.Doctor.Probes do
+  @moduledoc false
+  # Probes the peers that the doctor has heard.
+
+  alias NativeGossip.{Native, Otp}
+  alias NativeGossip.Diagnosis.Prober
+  alias NativeGossip.Topology.Distribution
+  alias NativeGossip.Util.Address
+
+  # Each probed name becomes an atom, so there is a limit. A few nodes of a large cluster show
+  # what is wrong with all.
+  @max_probes 16
+
+  @doc """
+  Adds the `probes` to the facts of an `Examination`, and removes consoles from its `nodes`. If
+  the doctor has received the heartbeats itself, `places` has each peer's addresses and port.
+  """
+  @spec run(facts, places :: %{String.t() => Native.place() | nil}) :: facts when facts: map
+  def run(facts, places) do
+    peers = choose(facts)
+    results = with_likeliest_flags(&probe_all(peers, facts, places, &1))
+
+    {consoles, others} =
+      peers
+      |> Enum.zip(results)
+      |> Enum.split_with(fn {peer, result} -> console?(peer, result, places[peer.name]) end)
+
+    nodes = facts.nodes -- Enum.map(consoles, fn {peer, _result} -> peer end)
+    %{facts | nodes: nodes, probes: Enum.map(others, fn {_peer, result} -> result end)}
+  end
+
+  defp choose(facts) do
+    candidates = Enum.reject(facts.nodes, &(&1.name == "#{node()}" or &1.state == :leaving))
+    {failing, others} = Enum.split_with(candidates, &Map.has_key?(facts.failing, &1.name))
+    Enum.take(failing ++ others, @max_probes)
+  end
+
+  # If this VM isn't a node, the probe has no distribution settings to copy. It gets a made-up
+  # name for the handshake, and the IP family in which more of the nodes answer. That needn't be
+  # the family of their heartbeats.
+  defp with_likeliest_flags(probe_all) do
+    if Node.alive?() do
+      probe_all.([])
+    else
+      {family, transport} = Distribution.carrier()
+      ours = :"native_gossip_doctor@#{:net_adm.localhost()}"
+      over = &probe_all.(ours: ours, carrier: {&1, transport})
+      results = over.(family)
+
+      if Enum.all?(results, &answered?/1),
+        do: results,
+        else: Enum.max_by([results, over.(Address.other_family(family))], &score/1)
+    end
+  end
+
+  # If as many nodes answer in both families, the one wins in which more have an address.
+  defp score(results),
+    do: {Enum.count(results, &answered?/1), Enum.count(results, &(&1.facts.address != nil))}
+
+  defp answered?(result), do: result.cause in [:reachable, :tls_there]
+
+  defp probe_all(peers, facts, places, flags) do
+    peers
+    |> Task.async_stream(&probe(&1, facts, places[&1.name], flags),
+      max_concurrency: @max_probes,
+      timeout: :infinity
+    )
+    |> Enum.map(fn {:ok, result} -> result end)
+  end
+
+  # `connected: []` makes the probe test connected peers too. A connection that the peer opened
+  # doesn't prove that this host can reach the peer.
+  defp probe(peer, facts, place, flags) do
+    outside = [connected: [], heard: if(facts.setup.resolve?, do: place)] ++ flags
+    run = fn -> Prober.probe(peer, facts.failing[peer.name][:problem], outside: outside) end
+
+    # All probes from one host have the same name, so a node closes one of two that come at once.
+    with %{cause: :closed} <- run.(), do: run.()
+  end
+
+  # A console that has started the application sends heartbeats, but rightly listens on no port. A
+  # node sees that it is connected and hidden. Otherwise, its signed heartbeats name no port.
+  defp console?(%{hidden: true}, result, _place), do: not answered?(result) and not Otp.hidden?()
+
+  defp console?(%{heartbeat_form: form}, result, %{port: 0}) when form in [:sealed, :signed],
+    do: result.cause == :name_unregistered
+
+  defp console?(_peer, _result, _place), do: false
+end
