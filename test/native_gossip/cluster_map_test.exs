@@ -51,6 +51,30 @@ defmodule NativeGossip.ClusterMapTest do
     assert faulty.([answer(@a, [@b, @c], findings: cut.([@b, @c])) | apart]) == [@b, @c]
   end
 
+  test "connected nodes needn't hear each other if all their seeds answer" do
+    level = fn changes ->
+      a = answer(@a, [@c], Keyword.merge([connected: [@b, @c], seeds_answer: true], changes))
+
+      map =
+        map([a, answer(@b, [@c], connected: [@a, @c], seeds_answer: true), answer(@c, [@a, @b])])
+
+      [%{code: :apart, level: level}] = map.findings
+      {level, ClusterMap.html(map) =~ ~r/<title>not (heard|connected)/}
+    end
+
+    assert level.([]) == {:info, false}
+    assert level.(seeds_answer: false) == {:warning, true}
+    assert level.(connected: [@c]) == {:warning, true}
+  end
+
+  test "a long name is cut in its middle, unless only that tells it from another" do
+    long = String.duplicate("x", 60)
+    alike = for n <- 1..2, do: "app@#{long}#{n}#{long}"
+    text = "#{map(Enum.map(["app@#{long}#{long}-q8w7z" | alike], &answer(&1, [])))}"
+    assert text =~ ~r/^app@x+\.\.\.x+-q8w7z /m
+    for name <- alike, do: assert(text =~ "\n#{name} ")
+  end
+
   test "a node is only missed if it is known to send" do
     stock = reply(@c, :stock_or_none)
     assert found(three([[@b], [@a]]) ++ [stock]) == [stock_or_none: [@c]]

@@ -43,6 +43,7 @@ defmodule NativeGossip.ClusterMap.Answer do
     interval_ms: :integer,
     port: :integer,
     seeds: {:optional, :boolean},
+    seeds_answer: :boolean,
     loopback_only: :boolean,
     faults: {:list, :string},
     refused: {:list, :string},
@@ -74,6 +75,7 @@ defmodule NativeGossip.ClusterMap.Answer do
       interval_ms: statuses |> Enum.map(& &1.interval_ms) |> Enum.max(fn -> nil end),
       port: Enum.find_value(snapshots, & &1.setup.udp_port),
       seeds: Enum.any?(snapshots, & &1.setup.seeds?),
+      seeds_answer: Enum.any?(statuses, &seeds_answer?/1),
       loopback_only: Enum.any?(snapshots, & &1.setup.loopback_only?),
       faults: Enum.filter(findings, &Map.has_key?(&1.facts, :fault)),
       refused: Enum.flat_map(statuses, &recent_refusals/1),
@@ -81,6 +83,12 @@ defmodule NativeGossip.ClusterMap.Answer do
       omitted: length(omitted),
       findings: findings
     })
+  end
+
+  # Whether the node has seeds, and hears each of their addresses on other hosts.
+  defp seeds_answer?(%{seeds: seeds}) do
+    heard? = &(&1.addresses != [] and &1.addresses -- (&1.heard ++ &1.own) == [])
+    seeds != [] and Enum.all?(seeds, heard?)
   end
 
   # The topology isn't running. That may be because `Await` blocks the application's start before

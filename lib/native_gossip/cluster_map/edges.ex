@@ -29,10 +29,21 @@ defmodule NativeGossip.ClusterMap.Edges do
 
     frozen = for %{status: :no_answer, name: name} <- present, do: name
     losses = Enum.filter(map.findings, &(&1.code == :lossy))
+    harmless = by_common_seed(map.findings)
 
     for {{a, b}, pair} <- pairs, a < b do
-      edge(pair, pairs[{b, a}], frozen, losses)
+      if {a, b} in harmless,
+        do: %{from: a, to: b, state: :healthy},
+        else: edge(pair, pairs[{b, a}], frozen, losses)
     end
+  end
+
+  # The pairs that are connected, and needn't hear each other. The lesser name comes first.
+  defp by_common_seed(findings) do
+    for %{code: :apart, level: :info, nodes: [node | others]} <- findings,
+        other <- others,
+        into: MapSet.new(),
+        do: {node, other}
   end
 
   defp edge(%{from: a, to: b} = pair, opposite, frozen, losses) do

@@ -36,6 +36,7 @@ defmodule NativeGossip.ClusterMap.Findings do
     compared =
       (of_hearing ++ Enum.map(Comparison.of_missing_answers(map), to_finding))
       |> Enum.map(&blame_flag(&1, answers))
+      |> Enum.map(&excuse_common_seed(&1, answers))
       |> Enum.map(&attribute/1)
 
     (reported ++ compared)
@@ -149,6 +150,16 @@ defmodule NativeGossip.ClusterMap.Findings do
   end
 
   defp blame_flag(finding, _answers), do: finding
+
+  # Nodes that hear all their seeds, and not each other, only have a common seed. That is no fault
+  # as long as they are connected.
+  defp excuse_common_seed(%{code: :apart, nodes: [node | others] = names} = finding, answers) do
+    if Enum.all?(names, &answers[&1].seeds_answer) and others -- answers[node].connected == [],
+      do: %{finding | level: :info, fix: "Nothing to do, since they meet through a common seed"},
+      else: finding
+  end
+
+  defp excuse_common_seed(finding, _answers), do: finding
 
   # Among several nodes, a comparison can't tell which one has the problem. So only a finding
   # about one node blames it.

@@ -31,14 +31,17 @@ defmodule NativeGossip.ClusterMap.Survey do
     # `find!/1` raises if a topology runs twice, which is fine for a map, so `find/1` comes first.
     # If that finds nothing, `find!/1` raises an error that lists the running topologies.
     %{topology: topology} = Directory.find(name_or_pid) || Directory.find!(name_or_pid)
-    {asked, unasked} = Enum.split([node() | Enum.sort(Node.list(:connected))], @max_nodes)
+
+    # A hidden node may end before it answers, as the `rpc` of a health check does.
+    hidden = Node.list(:hidden)
+    {asked, unasked} = Enum.split([node() | Enum.sort(Node.list() ++ hidden)], @max_nodes)
 
     %{
       topology: Words.topology(topology),
       node: Atom.to_string(node()),
       timeout_ms: timeout,
       unasked: Enum.map(unasked, &Atom.to_string/1),
-      replies: asked |> ask_all(topology, timeout) |> without_tools()
+      replies: asked |> ask_all(topology, timeout) |> without_tools(hidden)
     }
   end
 
@@ -79,10 +82,10 @@ defmodule NativeGossip.ClusterMap.Survey do
   end
 
   # A hidden node is a console or a tool, unless it runs the topology or is heard.
-  defp without_tools(replies) do
+  defp without_tools(replies, hidden) do
     running = for %{answer: %{"runs" => true}, name: name} <- replies, do: name
     heard = for %{answer: %{"hears" => links}} <- replies, %{"name" => name} <- links, do: name
-    tools = Enum.map(Node.list(:hidden), &Atom.to_string/1) -- (running ++ heard)
+    tools = Enum.map(hidden, &Atom.to_string/1) -- (running ++ heard)
     Enum.reject(replies, &(&1.name in tools))
   end
 end

@@ -9,7 +9,10 @@ defmodule NativeGossip.ClusterMap.Text do
 
   # The last column has no title. It holds a remark about the node, such as "not asked".
   @titles ["node", "connected to", "hears", "on", "worst loss", ""]
-  @longest_name 40
+
+  # A longer name loses its middle, because the names of pods only differ at their end.
+  @longest_name 72
+  @end_of_name 24
 
   @spec text(ClusterMap.t()) :: String.t()
   def text(map) do
@@ -20,17 +23,19 @@ defmodule NativeGossip.ClusterMap.Text do
   defp table(map) do
     nodes = Outline.nodes(map)
     present = Enum.reject(map.nodes, &(&1.status == :gone))
-    rows = Enum.zip_with(nodes, HearingMatrix.matrix(map, nodes, present), &row(map, &1, &2))
+    names = shown_names(map.nodes)
+    matrix = HearingMatrix.matrix(map, nodes, present)
+    rows = Enum.zip_with(nodes, matrix, &row(map, &1, &2, names))
     Enum.join(columns([@titles | rows]), "\n")
   end
 
-  defp row(map, node, pairs) do
-    others = Enum.reject(pairs, &(&1.hearing == :self))
+  defp row(map, node, pairs, names) do
+    others = for pair <- pairs, pair.hearing != :self, do: %{pair | to: names[pair.to]}
     links = for %{hearing: :heard, link: link} <- others, do: link
     {_condition, remark} = Outline.condition(map, node)
 
     [
-      name(node.name),
+      names[node.name],
       connected(node, others),
       heard(node, others),
       interfaces(links),
@@ -39,7 +44,23 @@ defmodule NativeGossip.ClusterMap.Text do
     ]
   end
 
-  defp name(name), do: String.slice(printable(name), 0, @longest_name)
+  # Names stay whole if they would otherwise look alike.
+  defp shown_names(nodes) do
+    groups = Enum.group_by(nodes, &shorten(printable(&1.name)), & &1.name)
+
+    for {short, names} <- groups, name <- names, into: %{} do
+      {name, if(names == [name], do: short, else: printable(name))}
+    end
+  end
+
+  defp shorten(name) do
+    if String.length(name) > @longest_name do
+      ending = "..." <> String.slice(name, -@end_of_name, @end_of_name)
+      String.slice(name, 0, @longest_name - String.length(ending)) <> ending
+    else
+      name
+    end
+  end
 
   defp connected(%{status: :gone}, _pairs), do: "none"
 
@@ -54,7 +75,7 @@ defmodule NativeGossip.ClusterMap.Text do
     case Enum.split_with(pairs, included?) do
       {[], _excluded} -> "none"
       {_included, []} -> "all"
-      {_included, [excluded]} -> "all but #{name(excluded.to)}"
+      {_included, [excluded]} -> "all but #{excluded.to}"
       {included, _excluded} -> "#{length(included)} of #{length(pairs)}"
     end
   end
