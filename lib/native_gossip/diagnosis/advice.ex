@@ -224,8 +224,8 @@ defmodule NativeGossip.Diagnosis.Advice do
      "This node connects over IPv6, but its heartbeats use IPv4. " <>
        "If the hosts only share IPv6, #{@ipv6_group}. #{splits()}"},
     {:alone, [seeds?: true],
-     "Check that another node runs at one of the seeds. " <>
-       "Then test the path with a doctor on both hosts (options answer and to)"},
+     "Check that another node runs at one of the seeds, and that the firewalls admit this " <>
+       "host's network. Then test the path with a doctor on both hosts (options answer and to)"},
     {:alone, [os: :nt],
      "Check that another node runs, then check the Windows firewall. #{tcp_first()}"}
   ]

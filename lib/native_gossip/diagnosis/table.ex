@@ -263,7 +263,8 @@ defmodule NativeGossip.Diagnosis.Table do
        "Or pass the options of the child, as in " <>
        ~S|--child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'|},
     {:alone, :info, "no other node is heard",
-     "Check that another node runs, with a name and the same port. " <>
+     "Check that another node runs, with a name and the same port, and that the firewalls " <>
+       "admit this host's network. " <>
        "Between subnets, in clouds and on Kubernetes, set the option seeds"}
   ]
 

@@ -145,6 +145,10 @@ defmodule NativeGossip.Diagnosis.AdviceTest do
     end
   end
 
+  test "a node may be alone because the firewall's rules are for another network" do
+    for seeds? <- [true, false], do: assert(fix(:alone, [], %Setup{seeds?: seeds?}) =~ "firewall")
+  end
+
   test "a filtered port may be one from a heartbeat, so IPv4 isn't known to work" do
     facts = [heard?: true, family: :inet, ipv6?: true]
     assert fix(:port_filtered, facts, %Setup{}) =~ "-proto_dist inet6_tcp"
