@@ -12,7 +12,9 @@ defmodule NativeGossip.Telemetry do
 
   ## Examples
 
-  This handler counts lost connections, but not those to peers that said goodbye, as in a deploy:
+  This handler counts connections that end without a goodbye, as when a VM is killed or the
+  network fails. It skips deploys, but also an application whose supervisor gives up, because that
+  says goodbye too. [An alert](monitoring.md#alerts) finds a node that keeps crashing.
 
       defmodule MyApp.Losses do
         @event [:native_gossip, :peer, :disconnected]
@@ -56,7 +58,7 @@ defmodule NativeGossip.Telemetry do
   emits events. While a handler blocks it, up to 10,000 events wait, and further ones are dropped.
   Events reach it in batches, up to a second after they happened. Those that still wait when the
   topology stops are lost. Only a topology that starts with a warning waits for its handlers, for
-  a second at most.
+  a second at most. libcluster's own events are different: a slow handler can delay a dial.
 
   Three events are exceptions. The handlers for `NativeGossip.drain/1` and `poll/0` run in the
   process that calls these, and those for `NativeGossip.Await` in the supervisor that starts it.

@@ -47,8 +47,9 @@ defmodule NativeGossip.Topology.EventTable do
            "the other end of the connection, if the peer's heartbeats come from elsewhere"}
 
   @reason {:reason, "atom",
-           "`:left` after a goodbye, as in a deploy. Otherwise `:connection_closed`, as after " <>
-             "a crash, `:net_tick_timeout`, `:down_after` or `:new_address`. With a custom " <>
+           "`:left` after a goodbye, which a node sends in a deploy, but also if its " <>
+             "application crashes. Otherwise `:connection_closed`, as when its VM is killed, " <>
+             "`:net_tick_timeout`, `:down_after` or `:new_address`. With a custom " <>
              "`connect` or `list_nodes`, also `:silent` if its heartbeats stopped"}
 
   @fault {:fault, "atom", "the code of a `NativeGossip.Finding`"}
