@@ -64,9 +64,9 @@ defmodule NativeGossip.Diagnosis.Prober do
     {:noreply, %{state | log: Map.put(log, node, history)}}
   end
 
-  # A probe can only explain connections that Erlang's distribution makes, and a custom `connect`
-  # function may use another transport. So with such a function, a peer is only probed if
-  # `Witness` has recorded a failed attempt. That record shows either that Erlang did dial the
+  # A probe can only explain connections that Erlang's distribution makes. If both `connect` and
+  # `list_nodes` are custom functions, they may use another transport. A peer is then only probed
+  # if `Witness` has recorded a failed attempt. That record shows either that Erlang did dial the
   # node, or that `connect` crashed, which a probe also reports.
   defp dialled_by_erlang?(entry, name) do
     Entry.uses_erlang?(entry) or Causes.get(name, :attempt) != nil

@@ -5,8 +5,8 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   # and regularly sends it a *look*: this node's current side of the exchange.
   #
   # Questions to the peer can do harm. If the peer has just closed its socket, any packet that
-  # arrives there makes the socket drop the messages that it hasn't sent yet. So a healthy peer is
-  # asked at most once, and a new question is only sent after the previous one was answered.
+  # arrives there makes the socket drop the messages that it hasn't sent yet. So the questions end
+  # with the exchange, and a new question is only sent after the previous one was answered.
 
   alias NativeGossip.Otp.Global
   alias NativeGossip.Repair.NameExchange

@@ -7,9 +7,9 @@ defmodule NativeGossip.Topology.Connector do
   alias Cluster.Strategy.State
   alias NativeGossip.Topology.{Distribution, LogFilter}
 
-  # Erlang sets up a connection in four steps, and allows `net_setuptime` (7 s by default) for
-  # each: finding the port, connecting, and two rounds of the handshake.
-  @steps 4
+  # Erlang allows up to three periods of `net_setuptime` (7 s by default) to set up a connection.
+  # An attempt gets one more.
+  @periods 4
 
   @enforce_keys [:cluster, :deadline]
   defstruct @enforce_keys ++ [attempts: %{}]
@@ -23,7 +23,7 @@ defmodule NativeGossip.Topology.Connector do
   def new(cluster) do
     # The deadline is only for a custom `connect` that hangs, so it is long enough for Erlang to
     # time out first.
-    %__MODULE__{cluster: cluster, deadline: @steps * Distribution.setup_time()}
+    %__MODULE__{cluster: cluster, deadline: @periods * Distribution.setup_time()}
   end
 
   @spec start(t, node, connect) :: t
