@@ -3,6 +3,7 @@ defmodule NativeGossip.Cluster.Application.ChildTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
+  alias NativeGossip.Test.AllClear
 
   @secret [env: [{"GOSSIP_SECRET", "the secret of this test"}]]
 
@@ -39,6 +40,7 @@ defmodule NativeGossip.Cluster.Application.ChildTest do
     assert Lan.lines(one, :warning) == []
     entry = Beam.call(one, NativeGossip.Topology.Directory, :find!, [:lan])
     assert %{authentication: :required, resolve: true} = entry.options
+    AllClear.assert!(beams)
   end
 
   test "without one, only this project's nodes on this machine do", %{host: host} = context do
@@ -59,6 +61,8 @@ defmodule NativeGossip.Cluster.Application.ChildTest do
           page(one, one.name)
         ],
         do: assert("#{view}" =~ "[local_only]")
+
+    AllClear.assert!(beams)
   end
 
   test "a release whose secret was forgotten has a warning everywhere", %{host: host} do

@@ -5,9 +5,9 @@ defmodule NativeGossip.Cluster.Application.ConsoleTest do
   """
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.refusing_filter()
 
-  alias NativeGossip.Dev.{Await, Beam, Lan}
+  alias NativeGossip.Dev.{Await, Beam, Lan, OsProcess}
   alias NativeGossip.Dev.Network.Filter
-  alias NativeGossip.Test.{Global, Manual}
+  alias NativeGossip.Test.{AllClear, Global, Manual}
 
   setup %{network: network} do
     [_ | others] = hosts = for n <- 1..3, do: Lan.host(network, n)
@@ -26,11 +26,29 @@ defmodule NativeGossip.Cluster.Application.ConsoleTest do
     console = Lan.beam(host, name: "console", args: for("--hidden" <- words, do: "-hidden"))
     Lan.count_losses(two)
     Global.connect(console, one)
+    AllClear.assert!(context.beams)
 
     Beam.stop(three)
     Global.await_sync([one, two, start(last_host)])
     assert Lan.losses(two) == [three.name]
     assert Beam.call(console, Node, :list, [:connected]) == [one.name]
+  end
+
+  test "a tool that ends while the map waits for it is left out", context do
+    %{hosts: [host | _], beams: [one | _]} = context
+    tool = Lan.beam(host, name: "rpc", args: ["-hidden"])
+    Global.connect(tool, one)
+    OsProcess.freeze(tool.os_pid)
+
+    ask = {NativeGossip.ClusterMap.Answer, :give, 1}
+    Beam.call(one, Code, :ensure_loaded!, [elem(ask, 0)])
+    1 = Beam.call(one, :erlang, :trace_pattern, [ask, true, [:call_count]])
+    map = Task.async(Beam, :call, [one, NativeGossip, :map, [:lan, [timeout: 60_000]]])
+    calls = fn -> Beam.call(one, :erlang, :trace_info, [ask, :call_count]) end
+    Await.until("the nodes are asked", calls, &(&1 == {:call_count, 1}))
+
+    Beam.crash(tool)
+    assert Enum.map(Task.await(map, :infinity).nodes, & &1.status) == List.duplicate(:answered, 3)
   end
 
   test "a visible one that keeps coming back gets the advice to hide", context do

@@ -4,6 +4,7 @@ defmodule NativeGossip.Cluster.Diagnosis.CloudTest do
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Namespace}
   alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.AllClear
 
   @seeds ["10.77.0.1", "10.77.0.2"]
 
@@ -46,10 +47,12 @@ defmodule NativeGossip.Cluster.Diagnosis.CloudTest do
 
     Beam.crash(other)
     Enum.each(hosts, &Filter.clear/1)
-    Mesh.await([one, start(there, options)])
+    beams = [one, start(there, options)]
+    Mesh.await(beams)
     Await.until("it is over", fn -> Lan.status(one).findings end, &(&1 == []))
     Await.until("it is logged", fn -> "#{Lan.lines(one)}" end, &(&1 =~ "cleared: [seeds_silent]"))
     assert "#{Lan.status(one)}" =~ "10.77.0.2: heard"
+    AllClear.assert!(beams)
   end
 
   test "a seed with another secret is silent too, and the warning says so", %{

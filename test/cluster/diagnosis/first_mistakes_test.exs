@@ -4,7 +4,7 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan}
   alias NativeGossip.Dev.Network.Filter
-  alias NativeGossip.Test.{Firewall, Global, Manual, Topology}
+  alias NativeGossip.Test.{AllClear, Firewall, Global, Manual, Topology}
 
   defp start(host, options) do
     host |> Lan.room() |> Lan.child([heartbeat_interval: 300] ++ options)
@@ -143,7 +143,11 @@ defmodule NativeGossip.Cluster.Diagnosis.FirstMistakesTest do
         reduce: old do
       [replaced | running] ->
         Beam.stop(replaced)
-        tap(running ++ [start.(host, title)], &Global.await_sync/1)
+        beams = running ++ [start.(host, title)]
+        Global.await_sync(beams)
+        predicted = if title =~ "round 1", do: [:seeds, :seeds_silent, :alone, :check!], else: []
+        if host == hd(hosts), do: AllClear.assert!(beams, %{"docs/upgrading.md" => predicted})
+        beams
     end
   end
 end

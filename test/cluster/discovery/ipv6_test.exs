@@ -6,6 +6,7 @@ defmodule NativeGossip.Cluster.Discovery.IPv6Test do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Lan, Mesh, OsProcess}
+  alias NativeGossip.Test.AllClear
 
   @group {0xFF02, 0, 0, 0, 0, 0, 1, 0x32}
 
@@ -14,6 +15,7 @@ defmodule NativeGossip.Cluster.Discovery.IPv6Test do
     Enum.each(beams, &Lan.join(&1, if_addr: "::", multicast_addr: "ff02::1:32"))
     Mesh.await(beams)
     assert Enum.all?(beams, &OsProcess.joined?(&1.os_pid, @group))
+    AllClear.assert!(beams)
   end
 
   # The system gives them, and searches for duplicates of them first, which takes a second or two.

@@ -6,7 +6,7 @@ defmodule NativeGossip.Cluster.Discovery.MulticastTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Lan, Mesh, OsProcess}
-  alias NativeGossip.Test.Requirement
+  alias NativeGossip.Test.{AllClear, Requirement}
 
   @group {233, 252, 1, 32}
 
@@ -67,5 +67,6 @@ defmodule NativeGossip.Cluster.Discovery.MulticastTest do
     Enum.each(beams, &Lan.join(&1, broadcast_only: true, multicast_addr: "10.77.0.255"))
     Mesh.await(beams)
     refute Enum.any?(beams, &OsProcess.joined?(&1.os_pid, @group))
+    AllClear.assert!(beams)
   end
 end

@@ -6,7 +6,7 @@ defmodule NativeGossip.Cluster.Discovery.SeparateClustersTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
-  alias NativeGossip.Test.Topology
+  alias NativeGossip.Test.{AllClear, Topology}
 
   @secret "one secret of all clusters"
 
@@ -28,6 +28,7 @@ defmodule NativeGossip.Cluster.Discovery.SeparateClustersTest do
     assert Mesh.full?(Mesh.seen(blue)) and Mesh.full?(Mesh.seen(green))
 
     assert Enum.flat_map(beams, &Lan.warnings/1) == []
+    AllClear.assert!(blue)
 
     for beam <- beams do
       Await.until("it is logged", fn -> "#{Lan.lines(beam, :info)}" end, &(&1 =~ "[cluster]"))

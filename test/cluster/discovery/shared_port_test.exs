@@ -6,6 +6,7 @@ defmodule NativeGossip.Cluster.Discovery.SharedPortTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, OsProcess}
+  alias NativeGossip.Test.AllClear
 
   @port 45892
 
@@ -17,6 +18,7 @@ defmodule NativeGossip.Cluster.Discovery.SharedPortTest do
 
     Mesh.await(beams)
     assert Enum.map(beams, &OsProcess.udp_sockets(&1.os_pid, @port)) == [1, 1, 1]
+    AllClear.assert!(beams)
   end
 
   test "each topology of a VM finds its own nodes, on a shared or a separate port",

@@ -7,6 +7,7 @@ defmodule NativeGossip.Cluster.Interfaces.DefaultRouteTest do
 
   alias NativeGossip.Dev.{Await, Lan, Mesh, Namespace}
   alias NativeGossip.Dev.Network.Interface
+  alias NativeGossip.Test.AllClear
 
   setup %{network: network} do
     hosts = [host | _] = Enum.map(1..2, &Lan.host(network, &1))
@@ -31,6 +32,7 @@ defmodule NativeGossip.Cluster.Interfaces.DefaultRouteTest do
     Await.until("tun0 is joined", fn -> memberships(travelling) end, &(&1 == ["eth0", "tun0"]))
     meet_again(beams)
     assert Lan.lines(travelling, :warning) == []
+    AllClear.assert!(beams, %{"docs/troubleshooting.md" => [:alone]})
 
     Namespace.ip(host.enter, ["link del tun0"])
     Await.until("tun0 is left", fn -> memberships(travelling) end, &(&1 == ["eth0"]))

@@ -7,6 +7,7 @@ defmodule NativeGossip.Cluster.Interfaces.SharedNetworksTest do
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
   alias NativeGossip.Dev.Network.{Filter, Interface}
+  alias NativeGossip.Test.AllClear
 
   @quick [heartbeat_interval: 200]
 
@@ -37,6 +38,7 @@ defmodule NativeGossip.Cluster.Interfaces.SharedNetworksTest do
     assert broadcasts(one) == %{"eth0" => {10, 77, 0, 255}}
     assert "#{Lan.status(one)}" =~ "using broadcast to 10.77.0.255"
     assert Enum.flat_map(beams, &Lan.lines(&1, :warning)) == []
+    AllClear.assert!(beams, %{"docs/troubleshooting.md" => [:alone]})
   end
 
   test "nodes meet on a second network, where the broadcasts then stop", %{network: network} do
@@ -63,6 +65,7 @@ defmodule NativeGossip.Cluster.Interfaces.SharedNetworksTest do
     assert [%{name: "eth0", joined: true} | _] = memberships = Lan.status(one).memberships
     assert Enum.count(memberships, & &1.joined) == 20
     assert {Lan.lines(one, :warning), Lan.warnings(one)} == {[], []}
+    AllClear.assert!(beams)
   end
 
   test "nodes meet through a seed on the ninth interface", %{network: network} do

@@ -6,7 +6,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
-  alias NativeGossip.Test.{AuthenticatedGossip, Manual, Singleton}
+  alias NativeGossip.Test.{AllClear, AuthenticatedGossip, Manual, Singleton}
 
   @secret "the secret of this test"
   @child {NativeGossip, cluster: "my_app", secret: @secret}
@@ -18,6 +18,13 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
   @by_dns {Cluster.Supervisor,
            [[dns: [strategy: Cluster.Strategy.Epmd, config: [hosts: @hosts]]]]}
 
+  # The alarms that the manual predicts.
+  @side_by_side %{
+    "docs/changing.md" => ~w(cluster alone fell_silent hears_nobody heard_by_nobody apart)a
+  }
+  @first_host %{"docs/upgrading.md" => [:alone, :authenticated_gossip, :check!]}
+  @bridged %{"docs/changing.md" => [:name_form, :name_forms]}
+
   setup %{network: network} do
     %{hosts: Enum.map(1..3, &Lan.host(network, &1))}
   end
@@ -27,10 +34,10 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     beams =
       hosts
       |> start_all([{Cluster.Supervisor, [[lan: @old]]}])
-      |> restart_all(hosts, [{Cluster.Supervisor, [[old: @old]]}, @child])
-      |> restart_all(hosts, [@child])
-      |> restart_all(hosts, children("round 1, with both children"))
-      |> restart_all(hosts, children("round 2, with the new child"))
+      |> restart_all(hosts, [{Cluster.Supervisor, [[old: @old]]}, @child], @side_by_side)
+      |> restart_all(hosts, [@child], @side_by_side)
+      |> restart_all(hosts, children("round 1, with both children"), @side_by_side)
+      |> restart_all(hosts, children("round 2, with the new child"), @side_by_side)
 
     assert Enum.map(beams, &Lan.status(&1).topology) == [:lan, :lan, :lan]
   end
@@ -47,10 +54,10 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
 
     hosts
     |> start_all([@by_dns])
-    |> restart_all(hosts, [@by_dns, @child])
+    |> restart_all(hosts, [@by_dns, @child], @first_host)
     |> restart_all(hosts, [@child])
-    |> restart_all(hosts, [@child, moved])
-    |> restart_all(hosts, [moved])
+    |> restart_all(hosts, [@child, moved], @side_by_side)
+    |> restart_all(hosts, [moved], @side_by_side)
   end
 
   test "two children add a secret on one machine, and keep the cluster whole", %{
@@ -65,7 +72,8 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
         reduce: [] do
       [newer, older] ->
         Beam.stop(older)
-        start.([newer], name, children)
+        beams = start.([newer], name, children)
+        if name == "a", do: AllClear.assert!(beams, @side_by_side), else: beams
 
       fewer ->
         start.(fewer, name, children)
@@ -87,7 +95,8 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     [old, replaced, new] = Enum.zip_with(hosts, ~w(app-1 app-1 app-2), start)
     Mesh.await([old, replaced])
     Beam.crash(replaced)
-    Mesh.await([new, start.(Enum.at(hosts, 1), "app-2")])
+    release = [new, start.(Enum.at(hosts, 1), "app-2")]
+    Mesh.await(release)
 
     filtered = fn ->
       Enum.map(Beam.call_all([old, new], NativeGossip, :counters, [:lan]), & &1.filtered)
@@ -95,6 +104,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
 
     Await.until("both hear the other", filtered, &(Enum.min(&1) > 0))
     assert Beam.connected(old) == []
+    AllClear.assert!(release)
   end
 
   test "the manual's rounds from AuthenticatedGossip keep the cluster whole", %{hosts: hosts} do
@@ -104,6 +114,8 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     Beam.crash(oldest)
     [first | _] = add(others, hd(hosts), by_address(hd(hosts)), round_1)
     assert [%{level: :warning}] = await_findings(first, [:authenticated_gossip])
+
+    AllClear.assert!([first], @first_host)
 
     beams = restart_all(others ++ [first], tl(hosts), round_1)
 
@@ -133,14 +145,17 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     Enum.each(others, &Beam.stop/1)
 
     [bridge, ^last] = add([last], two, ~w(-name app@room2), [@child])
+    AllClear.assert!([bridge, last], @bridged)
     Beam.stop(last)
 
     [first, ^bridge] = add([bridge], one, ~w(-sname app@room1), [@child])
+    AllClear.assert!([first, bridge], @bridged)
     Beam.stop(bridge)
 
     [first]
     |> add(two, ~w(-sname app@room2), [@child])
     |> add(three, ~w(-sname app@room3), [@child])
+    |> AllClear.assert!()
   end
 
   defp children(title) do
@@ -178,10 +193,12 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     hosts |> Enum.reduce([], &add(&2, &1, by_address(&1), children)) |> Enum.reverse()
   end
 
-  defp restart_all(beams, hosts, children) do
+  # Asks the tools after the first host, where old and new nodes differ most.
+  defp restart_all(beams, hosts, children, predicted \\ %{}) do
     Enum.reduce(hosts, beams, fn host, [oldest | others] ->
       Beam.stop(oldest)
       [new | ^others] = add(others, host, by_address(host), children)
+      if host == hd(hosts), do: AllClear.assert!([new | others], predicted)
       others ++ [new]
     end)
   end

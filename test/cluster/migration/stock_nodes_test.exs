@@ -4,6 +4,7 @@ defmodule NativeGossip.Cluster.Migration.StockNodesTest do
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
   alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.AllClear
 
   @secret [secret: "the secret of this test"]
 
@@ -108,6 +109,7 @@ defmodule NativeGossip.Cluster.Migration.StockNodesTest do
 
     assert report.findings == []
     assert Lan.lines(ours, :warning) == []
+    AllClear.assert!([ours, stock])
   end
 
   defp start(host, config, strategy) do

@@ -7,7 +7,7 @@ defmodule NativeGossip.Cluster.Resolve.OneSeedTest do
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh}
   alias NativeGossip.Dev.Network.Filter
-  alias NativeGossip.Test.Load
+  alias NativeGossip.Test.{AllClear, Load}
 
   defp start(host, args \\ []),
     do: host |> Lan.room(args: args) |> Lan.child(seeds: ["10.77.0.1"], broadcast_fallback: false)
@@ -30,6 +30,7 @@ defmodule NativeGossip.Cluster.Resolve.OneSeedTest do
       &(&1 =~ "3 peers connected (2 not heard)")
     )
 
+    AllClear.assert!([one | List.delete(beams, one)])
     Enum.each(others, &Lan.count_losses/1)
     Load.stream(one, other)
 

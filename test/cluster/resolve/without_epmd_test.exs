@@ -7,6 +7,7 @@ defmodule NativeGossip.Cluster.Resolve.WithoutEpmdTest do
   alias NativeGossip.Dev.{Beam, Lan, Mesh}
   alias NativeGossip.Dev.Network.Filter
   alias NativeGossip.Dev.Tls
+  alias NativeGossip.Test.AllClear
 
   defp host(network, number, options \\ []) do
     host = Lan.host(network, number, options)
@@ -14,10 +15,10 @@ defmodule NativeGossip.Cluster.Resolve.WithoutEpmdTest do
     host
   end
 
-  test "nodes connect, and the doctor finds nothing", %{network: network} do
+  test "nodes connect, and no tool finds anything", %{network: network} do
     beams = for n <- 1..3, do: network |> host(n) |> Lan.room() |> Lan.child()
     Mesh.await_answers(beams)
-    assert Lan.doctor(hd(beams)).findings == []
+    AllClear.assert!(beams)
   end
 
   @tag :tmp_dir
@@ -25,11 +26,13 @@ defmodule NativeGossip.Cluster.Resolve.WithoutEpmdTest do
     tls = Tls.arguments(folder)
     beams = for n <- 1..2, do: network |> host(n) |> Lan.room(args: tls) |> Lan.child()
     Mesh.await_answers(beams)
+    AllClear.assert!(beams)
   end
 
   test "nodes connect over IPv6", %{network: network} do
     rooms = for n <- 1..2, do: network |> host(n, family: :inet6) |> Lan.room()
     Mesh.await_answers(Enum.map(rooms, &Lan.child(&1, multicast_addr: "ff02::4747")))
+    AllClear.assert!(rooms)
   end
 
   test "a distribution that restarts on another port is followed", %{network: network} do

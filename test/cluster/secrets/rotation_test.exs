@@ -8,13 +8,22 @@ defmodule NativeGossip.Cluster.Secrets.RotationTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Encounters, Lan, Mesh}
-  alias NativeGossip.Test.Sniffer
+  alias NativeGossip.Test.{AllClear, Sniffer}
 
   @secret "a secret for the whole road"
   @old "the old secret of three nodes"
   @new "the new secret of three nodes"
 
-  @counted [:sent, :received, :accepted, :accepted_unsigned, :copied, :announced, :echoed]
+  @counted [
+    :sent,
+    :received,
+    :accepted,
+    :accepted_unsigned,
+    :copied,
+    :announced,
+    :echoed,
+    :doctor
+  ]
 
   test "adding a secret in three rounds only disconnects the node that restarts", %{
     network: network
@@ -61,7 +70,9 @@ defmodule NativeGossip.Cluster.Secrets.RotationTest do
   end
 
   # One after the other is stopped and started again; after each they are one mesh.
-  defp walk(hosts, beams, what) do
+  defp walk([first | hosts], beams, what) do
+    beams = restart(first, beams, what)
+    AllClear.assert!(Map.values(beams))
     Enum.reduce(hosts, beams, fn host, beams -> restart(host, beams, what) end)
   end
 
