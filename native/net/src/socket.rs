@@ -72,7 +72,8 @@ fn share_port(socket: &Socket) -> Result<(), (SocketStep, io::Error)> {
 /// Makes an IPv6 socket the last choice for unicast packets to its port.
 ///
 /// Linux gives such a packet to the first socket in the port's list. It adds a new one at the
-/// front, unless that is an IPv6 socket with SO_REUSEPORT.
+/// front, unless that is an IPv6 socket with SO_REUSEPORT. The nodes' sockets lack that option, so
+/// all still get each multicast packet.
 #[cfg(target_os = "linux")]
 pub(crate) fn rank_last(socket: &Socket) {
     let _ = socket.set_reuse_port(true);

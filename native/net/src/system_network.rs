@@ -103,9 +103,10 @@ impl Network for SystemNetwork {
 
     /// Binds the socket to the group or the broadcast address, so that it only gets what is sent
     /// there, and no unicast. If the system doesn't allow that, the socket is bound to a random
-    /// port instead, where it hears nothing.
+    /// port instead, where it hears nothing. With IPv6 on Linux, it is bound as usual, and only
+    /// gets unicast while no node shares its port.
     fn open_aside(&mut self) -> Result<(), (SocketStep, SystemError)> {
-        // Bound to a link-local group, it would only hear one interface. Linux has a better way.
+        // Bound to a link-local group, it would only hear one interface.
         #[cfg(target_os = "linux")]
         if self.config.multicast_addr.is_ipv6() {
             return self.open_with(self.config.bind_address(), socket::rank_last);

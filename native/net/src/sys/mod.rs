@@ -105,7 +105,7 @@ mod tests {
             warn_interfaces: true,
             receive_limit: 1,
         };
-        let socket = socket::open(&config, config.bind_address()).expect("a free port");
+        let socket = socket::open(&config, config.bind_address(), |_| {}).expect("a free port");
         let address = socket.local_addr().expect("it is bound");
         (socket, std::net::UdpSocket::bind((LOCAL, 0)).expect("a free port"), address)
     }
