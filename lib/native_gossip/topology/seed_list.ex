@@ -82,11 +82,14 @@ defmodule NativeGossip.Topology.SeedList do
     _kind, reason -> {:error, reason}
   end
 
-  @doc "Among the names that have timed out, lets those go first that seem to be back."
+  @doc """
+  Among the names that have timed out, lets those go first that seem to be back. The one that has
+  just had its turn stays last, or it could keep the others from ever getting theirs.
+  """
   @spec prefer(t, back? :: (String.t() -> boolean)) :: t
   def prefer(%{timed_out: [_, _ | _] = names} = list, back?) do
     options = [max_concurrency: length(names), timeout: :infinity]
-    answers = Task.async_stream(names, back?, options)
+    answers = Task.async_stream(Enum.drop(names, -1), back?, options)
     back = for {name, {:ok, true}} <- Enum.zip(names, answers), do: name
     %{list | timed_out: back ++ (names -- back)}
   end

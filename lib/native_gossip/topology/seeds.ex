@@ -59,7 +59,7 @@ defmodule NativeGossip.Topology.Seeds do
   defp back?(name, family) do
     types = [if(family == :inet, do: :a, else: :aaaa), :srv]
     queries = for type <- types, do: fn -> :inet_res.getbyname(~c"#{name}", type) end
-    match?({:ok, _records}, Deadline.first(queries, @answer_ms, @answer_ms))
+    match?({:ok, _records}, Deadline.first(queries, 0, @answer_ms))
   end
 
   defp learn(state, {name, answer}, peers) do

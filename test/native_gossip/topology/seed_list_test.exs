@@ -100,8 +100,9 @@ defmodule NativeGossip.Topology.SeedListTest do
   test "a name that is back doesn't wait for its turn" do
     names = for n <- 1..20, do: "host#{n}"
     {order, list} = round(list(names), names)
-    last = List.last(order)
-    assert {[^last, _dead], _list} = round(SeedList.prefer(list, &(&1 == last)), names -- [last])
+    [back, last] = Enum.take(order, -2)
+    assert {[^back, _dead], _list} = round(SeedList.prefer(list, &(&1 == back)), names -- [back])
+    assert SeedList.prefer(list, &(&1 == last)) == list
   end
 
   @tag :slow
