@@ -37,10 +37,32 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   """
   @type wanted :: :findings | :causes | :status | :peers
 
+  @doc """
+  An umbrella may run the same topology twice, but only one socket on a port gets a seed's
+  packets. So if this entry misses heartbeats that its duplicate gets, the snapshot is that of the
+  duplicate.
+  """
   @spec take(Entry.t(), wanted) :: {:ok, t} | {:error, Exception.t()}
   def take(entry, wanted) do
-    entry = Directory.receiver(entry)
+    with {:ok, own} <- take_one(entry, wanted) do
+      stand_ins =
+        if deaf?(own) and not own.status.draining, do: Directory.duplicates(entry), else: []
 
+      {:ok, Enum.find_value(stand_ins, own, &take_if_hearing(&1, wanted))}
+    end
+  end
+
+  defp take_if_hearing(entry, wanted) do
+    case take_one(entry, wanted) do
+      {:ok, snapshot} -> if not deaf?(snapshot) and not snapshot.status.draining, do: snapshot
+      {:error, _stopped_or_busy} -> nil
+    end
+  end
+
+  defp deaf?(snapshot),
+    do: Enum.any?(snapshot.status.findings, &(&1.code in [:alone, :seeds_silent, :fell_silent]))
+
+  defp take_one(entry, wanted) do
     warnings =
       Enum.concat([
         NodeWatch.warnings(entry),

@@ -58,17 +58,10 @@ defmodule NativeGossip.Topology.Directory do
     Map.take(entry, keys) == Map.take(other, keys)
   end
 
-  @doc """
-  The entry that receives a topology's heartbeats. That is this one, unless an umbrella runs the
-  same topology twice with seeds, because only one socket on a port gets a seed's packets.
-  """
-  @spec receiver(Entry.t()) :: Entry.t()
-  def receiver(entry) do
-    case Enum.filter(all(), &(entry.options.seeds != [] and duplicate?(entry, &1))) do
-      [_, _ | _] = entries -> Enum.max_by(entries, &Native.counters(&1.native).accepted)
-      _only_this_one -> entry
-    end
-  end
+  @doc "The other entries of a topology that runs several times with the same options."
+  @spec duplicates(Entry.t()) :: [Entry.t()]
+  def duplicates(entry),
+    do: Enum.filter(all(), &(&1.table != entry.table and duplicate?(entry, &1)))
 
   @doc "All running topologies, sorted by name."
   @spec all() :: [Entry.t()]
