@@ -41,7 +41,8 @@ defmodule NativeGossip.Doctor do
     * `:to`: tests unicast and multicast to this host, where another doctor runs with
       `answer: true`.
     * `:answer`: answers such tests, by default for 60 seconds. Meanwhile, nodes on this host may
-      miss unicast heartbeats. If this node does, the report shows its state before the test.
+      miss unicast heartbeats. If the doctor's own node misses some, the report shows that
+      node's state from before the test.
     * `:progress`: a function that is called with a line before each step.
 
   Raises `ArgumentError` if an option is invalid or the topology is unknown, and `RuntimeError` if

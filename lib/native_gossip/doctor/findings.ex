@@ -26,6 +26,7 @@ defmodule NativeGossip.Doctor.Findings do
         of_twins(facts),
         of_name_forms(facts),
         of_hidden_nodes(facts),
+        of_consoles(facts),
         of_exchange(facts)
       ])
 
@@ -74,15 +75,15 @@ defmodule NativeGossip.Doctor.Findings do
     do: not alone?(facts)
 
   # Outside a node, the doctor hears nothing that is sent to a seed, so silence proves nothing.
-  defp note?(%{code: :alone}, %{status: %{node: nil}} = facts), do: facts.setup.seeds?
+  defp note?(%{code: :alone}, %{status: %{node: nil, seeds: seeds}}),
+    do: Enum.any?(seeds, &(&1.addresses != []))
 
   # The doctor's own socket hears the group whatever `if_addr` says. The nodes need seeds instead.
   defp note?(%{code: :bound_to_one_address}, %{status: %{node: nil}} = facts),
     do: facts.setup.seeds?
 
-  # A hidden peer that isn't among the nodes is a console.
   defp note?(%{code: :hidden, nodes: [name]}, facts),
-    do: not alone?(facts) and name not in ["#{facts.ours}" | Enum.map(facts.nodes, & &1.name)]
+    do: name in facts.consoles and not alone?(facts)
 
   defp note?(finding, _facts), do: StatusRules.advice?(finding)
 
@@ -202,6 +203,12 @@ defmodule NativeGossip.Doctor.Findings do
       {:hidden, node: Atom.to_string(node)}
     end
   end
+
+  # A node's status has these already.
+  defp of_consoles(%{status: %{node: nil}} = facts),
+    do: Enum.map(facts.consoles, &{:hidden, node: &1})
+
+  defp of_consoles(_on_a_node), do: []
 
   ## The test with another doctor
 

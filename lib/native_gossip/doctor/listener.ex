@@ -104,13 +104,10 @@ defmodule NativeGossip.Doctor.Listener do
     end
   end
 
-  @doc """
-  Returns the addresses and the port in a peer's heartbeats. Returns nil if the doctor listens
-  through a running topology, because a probe then asks that topology itself.
-  """
+  @doc "Returns the addresses and the port in a peer's heartbeats."
   @spec place(t, name :: String.t()) :: Native.place() | nil
   def place({:own, native, _plan, _seeds}, name), do: Native.place(native, name)
-  def place({:running, _entry}, _name), do: nil
+  def place({:running, entry}, name), do: Native.place(entry.native, name)
 
   defp serve(native) do
     {_status, _events} = Native.serve(native, :nonode@nohost, _debug? = false, @slice)

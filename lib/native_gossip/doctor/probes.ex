@@ -12,8 +12,8 @@ defmodule NativeGossip.Doctor.Probes do
   @max_probes 16
 
   @doc """
-  Adds the `probes` to the facts of an `Examination`, and removes consoles from its `nodes`. If
-  the doctor has received the heartbeats itself, `places` has each peer's addresses and port.
+  Adds the `probes` to the facts of an `Examination`, and moves consoles from its `nodes` to its
+  `consoles`. `places` has the addresses and the port in each peer's heartbeats.
   """
   @spec run(facts, places :: %{String.t() => Native.place() | nil}) :: facts when facts: map
   def run(facts, places) do
@@ -25,8 +25,10 @@ defmodule NativeGossip.Doctor.Probes do
       |> Enum.zip(results)
       |> Enum.split_with(fn {peer, result} -> console?(peer, result, places[peer.name]) end)
 
-    nodes = facts.nodes -- Enum.map(consoles, fn {peer, _result} -> peer end)
-    %{facts | nodes: nodes, probes: Enum.map(others, fn {_peer, result} -> result end)}
+    consoles = for {peer, _result} <- consoles, do: peer.name
+    nodes = Enum.reject(facts.nodes, &(&1.name in consoles))
+    probes = for {_peer, result} <- others, do: result
+    %{facts | nodes: nodes, consoles: consoles, probes: probes}
   end
 
   defp choose(facts) do
@@ -71,16 +73,19 @@ defmodule NativeGossip.Doctor.Probes do
   # `connected: []` makes the probe test connected peers too. A connection that the peer opened
   # doesn't prove that this host can reach the peer.
   defp probe(peer, facts, place, flags) do
-    outside = [connected: [], heard: if(facts.setup.resolve?, do: place)] ++ flags
+    # In a running topology, the probe finds the place itself, as a dial would.
+    heard = if facts.setup.resolve? and facts.status.node == nil, do: place
+    outside = [connected: [], heard: heard] ++ flags
     run = fn -> Prober.probe(peer, facts.failing[peer.name][:problem], outside: outside) end
 
     # All probes from one host have the same name, so a node closes one of two that come at once.
     with %{cause: :closed} <- run.(), do: run.()
   end
 
-  # A console that has started the application sends heartbeats, but rightly listens on no port. A
-  # node sees that it is connected and hidden. Otherwise, its signed heartbeats name no port.
-  defp console?(%{hidden: true}, result, _place), do: not answered?(result) and not Otp.hidden?()
+  # A console that has started the application sends heartbeats, but rightly listens on no port.
+  # Unsigned heartbeats never name a port, so then only a hidden connection shows a console.
+  defp console?(%{hidden: true}, result, %{port: 0}),
+    do: not answered?(result) and not Otp.hidden?()
 
   defp console?(%{heartbeat_form: form}, result, %{port: 0}) when form in [:sealed, :signed],
     do: result.cause == :name_unregistered

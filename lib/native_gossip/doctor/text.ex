@@ -17,10 +17,11 @@ defmodule NativeGossip.Doctor.Text do
           ansi? :: boolean
         ) :: String.t()
   def text(facts, findings, notes, ansi?) do
+    untested = untested(notes)
     notes = Enum.map(config_note(facts) ++ node_note(facts) ++ notes, &"note: #{&1}")
     body = Enum.map(observations(facts) ++ notes, &"\n  #{&1}")
 
-    [:bright, title(facts), :reset, body, "\n", verdict(findings, facts)]
+    [:bright, title(facts), :reset, body, "\n", verdict(findings, facts), untested]
     |> IO.ANSI.format(ansi?)
     |> IO.iodata_to_binary()
   end
@@ -73,6 +74,15 @@ defmodule NativeGossip.Doctor.Text do
   end
 
   defp node_note(_facts), do: []
+
+  defp untested(notes) do
+    if Enum.any?(notes, &(&1.code == :alone)),
+      do: [
+        :yellow,
+        "\nNodes that meet through seeds can't be heard from here, so they weren't tested."
+      ],
+      else: []
+  end
 
   defp verdict([], facts) do
     caveat = if facts.status.node, do: "", else: " The cookies may still differ."

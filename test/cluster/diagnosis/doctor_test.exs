@@ -102,4 +102,26 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
     Lan.join(Lan.beam(%{there | address: context.here.address}, name: "n1"), context.config)
     await_codes(context, [:name_shared, :name_forms], probe: false)
   end
+
+  @tag config: [secret: @secret]
+  test "a console is a note, but a hidden node behind a firewall isn't", context do
+    console = Lan.beam(context.here, name: "console", args: ~w(-dist_listen false))
+    Lan.join(console, context.config)
+    run = fn -> Lan.doctor(context.doctor, config: context.config) end
+    Await.until("it is noted", run, &match?(%{findings: [], notes: [%{code: :hidden}]}, &1))
+
+    host = Lan.host(context.network, 3)
+    hidden = Lan.beam(host, args: ["-hidden"])
+    Filter.guard_port(host, 4369, "reject with tcp reset")
+    assert Beam.call(hidden, Node, :connect, [hd(context.beams).name])
+    Lan.join(hidden, context.config)
+    codes = fn -> Enum.map(Lan.doctor(hd(context.beams)).findings, & &1.code) end
+    Await.until("it is found", codes, &(:epmd_refused in &1))
+  end
+
+  test "silence is only a note if a seed has an address, and the report says why", context do
+    report = await_codes(%{context | config: [port: 4000, seeds: context.there.address]}, [])
+    assert "#{report}" =~ "weren't tested"
+    await_codes(%{context | config: [port: 4000, seeds: "typo.test"]}, [:alone])
+  end
 end
