@@ -32,7 +32,8 @@ defmodule NativeGossip.ClusterMap.Survey do
     # If that finds nothing, `find!/1` raises an error that lists the running topologies.
     %{topology: topology} = Directory.find(name_or_pid) || Directory.find!(name_or_pid)
 
-    # A hidden node may end before it answers, as the `rpc` of a health check does.
+    # A hidden node may end before it answers, as the `rpc` of a health check does. So those nodes
+    # are listed before they are asked.
     hidden = Node.list(:hidden)
     {asked, unasked} = Enum.split([node() | Enum.sort(Node.list() ++ hidden)], @max_nodes)
 

@@ -40,6 +40,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
       |> restart_all(hosts, children("round 2, with the new child"), @side_by_side)
 
     assert Enum.map(beams, &Lan.status(&1).topology) == [:lan, :lan, :lan]
+    AllClear.assert!(beams)
   end
 
   test "rollouts from DNS to the child, then to another port and group, keep the cluster whole",
@@ -58,6 +59,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     |> restart_all(hosts, [@child])
     |> restart_all(hosts, [@child, moved], @side_by_side)
     |> restart_all(hosts, [moved], @side_by_side)
+    |> AllClear.assert!()
   end
 
   test "two children add a secret on one machine, and keep the cluster whole", %{
@@ -65,6 +67,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
   } do
     [{NativeGossip, old}, new] = children("round 1, with both children")
     without_secret = {NativeGossip, Keyword.put(old, :secret, nil)}
+    predicted = Map.update!(@side_by_side, "docs/changing.md", &[:malformed | &1])
     start = &add(&1, host, ["-name", "#{&2}@#{host.address}"], &3)
 
     for children <- [[without_secret], [without_secret, new], [new]],
@@ -73,7 +76,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
       [newer, older] ->
         Beam.stop(older)
         beams = start.([newer], name, children)
-        if name == "a", do: AllClear.assert!(beams, @side_by_side), else: beams
+        if name == "a", do: AllClear.assert!(beams, predicted), else: beams
 
       fewer ->
         start.(fewer, name, children)
