@@ -6,7 +6,7 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
-  alias NativeGossip.Test.{AllClear, AuthenticatedGossip, Manual, Singleton}
+  alias NativeGossip.Test.{AllClear, AuthenticatedGossip, Load, Manual, Singleton}
 
   @secret "the secret of this test"
   @child {NativeGossip, cluster: "my_app", secret: @secret}
@@ -141,19 +141,21 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     end
   end
 
+  # The old names never return, so their nodes say goodbye, as in a deploy. A VM that halts can
+  # still be heard after its connections have closed, and the map then takes it for running.
   test "a rollout from names by address to default names keeps the cluster whole", %{
     hosts: [one, two, three] = hosts
   } do
     [last | others] = start_all(hosts, [@child])
-    Enum.each(others, &Beam.stop/1)
+    Enum.each(others, &Load.await_stop/1)
 
     [bridge, ^last] = add([last], two, ~w(-name app@room2), [@child])
     AllClear.assert!([bridge, last], @bridged)
-    Beam.stop(last)
+    Load.await_stop(last)
 
     [first, ^bridge] = add([bridge], one, ~w(-sname app@room1), [@child])
     AllClear.assert!([first, bridge], @bridged)
-    Beam.stop(bridge)
+    Load.await_stop(bridge)
 
     [first]
     |> add(two, ~w(-sname app@room2), [@child])
