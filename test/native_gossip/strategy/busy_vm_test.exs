@@ -38,6 +38,10 @@ defmodule NativeGossip.Strategy.BusyVmTest do
     beam = start(context, "a", ~w(+P 1024))
     strategy = Beam.call(beam, Inside, :strategy, [:lan])
     seeds = Beam.call(beam, Topology, :part, [strategy, NativeGossip.Topology.Seeds])
+
+    # If the table fills up during a dial, `net_kernel` can't start the handshake's process, and
+    # takes the VM down. It needs no process to refuse a node, so `b` isn't allowed.
+    :ok = Beam.call(beam, :net_kernel, :allow, [[:"c@127.0.0.1"]])
     start_supervised!({Traffic, ports: [context.port], names: [:"b@127.0.0.1"], noise?: false})
 
     # A call into the node needs a process too, so a single one does it all.
