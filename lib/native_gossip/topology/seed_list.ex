@@ -16,19 +16,21 @@ defmodule NativeGossip.Topology.SeedList do
   # tells the two apart. This is longer than `Dns` waits for SRV records.
   @slow_failure 3_000
 
-  defstruct seeds: [], addresses: %{}, failures: %{}, timed_out: []
+  defstruct seeds: [], addresses: %{}, failures: %{}, timed_out: [], preferred: []
 
   @type target :: {:inet.ip_address(), :inet.port_number()}
 
   @typedoc """
   `failures` has the names that don't resolve: since when, and the event that says so. `timed_out`
-  has those whose last lookup timed out, the oldest first.
+  has those whose last lookup timed out, the oldest first. `preferred` has those among them that
+  skip the queue in this round.
   """
   @type t :: %__MODULE__{
           seeds: [target | {name :: String.t(), :inet.port_number()}],
           addresses: %{String.t() => [:inet.ip_address()]},
           failures: %{String.t() => {since_ms :: integer, Event.t()}},
-          timed_out: [String.t()]
+          timed_out: [String.t()],
+          preferred: [String.t()]
         }
 
   @doc """
@@ -43,7 +45,8 @@ defmodule NativeGossip.Topology.SeedList do
   def look_up(list, family, resolver, timeout) do
     names = for {host, _port} <- list.seeds, is_binary(host), uniq: true, do: host
     ask = &resolve_all(&1, family, resolver, timeout)
-    Stream.concat(ask.(names -- list.timed_out), until_timeout(list.timed_out, ask))
+    queue = Enum.uniq(list.preferred ++ list.timed_out)
+    Stream.concat(ask.(names -- queue), until_timeout(queue, ask))
   end
 
   defp until_timeout(names, ask) do
@@ -83,18 +86,17 @@ defmodule NativeGossip.Topology.SeedList do
   end
 
   @doc """
-  Among the names that have timed out, lets those go first that seem to be back. The one that has
-  just had its turn stays last, or it could keep the others from ever getting theirs.
+  Call this before each round. Among the names that have timed out, it lets those go first that
+  seem to be back. They may time out again, so it never does that in two rounds in a row.
+  Otherwise the other names might never get their turn.
   """
   @spec prefer(t, back? :: (String.t() -> boolean)) :: t
-  def prefer(%{timed_out: [_, _ | _] = names} = list, back?) do
-    options = [max_concurrency: length(names), timeout: :infinity]
-    answers = Task.async_stream(Enum.drop(names, -1), back?, options)
-    back = for {name, {:ok, true}} <- Enum.zip(names, answers), do: name
-    %{list | timed_out: back ++ (names -- back)}
+  def prefer(%{preferred: [], timed_out: [_, _ | _] = names} = list, back?) do
+    answers = Task.async_stream(names, back?, max_concurrency: length(names), timeout: :infinity)
+    %{list | preferred: for({name, {:ok, true}} <- Enum.zip(names, answers), do: name)}
   end
 
-  def prefer(list, _back?), do: list
+  def prefer(list, _back?), do: %{list | preferred: []}
 
   @doc """
   Records the DNS answer for a name, and returns the event that describes it. `peers` are the

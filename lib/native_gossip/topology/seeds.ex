@@ -50,7 +50,7 @@ defmodule NativeGossip.Topology.Seeds do
     list = SeedList.prefer(state.list, &back?(&1, family))
     answers = SeedList.look_up(list, family, &Dns.seed/2, @timeout_ms)
     peers = connected_addresses(entry)
-    state = Enum.reduce(answers, state, &learn(&2, &1, peers))
+    state = Enum.reduce(answers, %{state | list: list}, &learn(&2, &1, peers))
     {state, SeedList.pause(state.list, peers)}
   end
 

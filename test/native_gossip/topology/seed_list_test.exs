@@ -100,9 +100,16 @@ defmodule NativeGossip.Topology.SeedListTest do
   test "a name that is back doesn't wait for its turn" do
     names = for n <- 1..20, do: "host#{n}"
     {order, list} = round(list(names), names)
-    [back, last] = Enum.take(order, -2)
+    back = List.last(order)
     assert {[^back, _dead], _list} = round(SeedList.prefer(list, &(&1 == back)), names -- [back])
-    assert SeedList.prefer(list, &(&1 == last)) == list
+  end
+
+  test "names that only seem to be back don't keep another from its turn" do
+    dead = ~w(a b c)
+    {_order, list} = round(list(["back" | dead]), ["back" | dead])
+    next = fn _round, list -> list |> SeedList.prefer(&(&1 in dead)) |> round(dead) end
+    {asked, _list} = Enum.flat_map_reduce(1..8, list, next)
+    assert "back" in asked
   end
 
   @tag :slow
