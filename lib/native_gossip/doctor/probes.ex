@@ -2,7 +2,7 @@ defmodule NativeGossip.Doctor.Probes do
   @moduledoc false
   # Probes the peers that the doctor has heard.
 
-  alias NativeGossip.{Native, Otp}
+  alias NativeGossip.{Native, Otp, Peer}
   alias NativeGossip.Diagnosis.Prober
   alias NativeGossip.Topology.Distribution
   alias NativeGossip.Util.Address
@@ -31,10 +31,16 @@ defmodule NativeGossip.Doctor.Probes do
     %{facts | nodes: nodes, consoles: consoles, probes: probes}
   end
 
-  defp choose(facts) do
-    candidates = Enum.reject(facts.nodes, &(&1.name == "#{node()}" or &1.state == :leaving))
-    {failing, others} = Enum.split_with(candidates, &Map.has_key?(facts.failing, &1.name))
-    Enum.take(failing ++ others, @max_probes)
+  @doc """
+  The peers to probe. Failing ones come first, and then hidden ones, because only a probe can show
+  that such a peer is a console.
+  """
+  @spec choose(facts :: map) :: [Peer.t()]
+  def choose(facts) do
+    facts.nodes
+    |> Enum.reject(&(&1.name == "#{node()}" or &1.state == :leaving))
+    |> Enum.sort_by(&{Map.has_key?(facts.failing, &1.name), &1.hidden}, :desc)
+    |> Enum.take(@max_probes)
   end
 
   # If this VM isn't a node, the probe has no distribution settings to copy. It gets a made-up
@@ -83,12 +89,20 @@ defmodule NativeGossip.Doctor.Probes do
   end
 
   # A console that has started the application sends heartbeats, but rightly listens on no port.
-  # Unsigned heartbeats never name a port, so then only a hidden connection shows a console.
-  defp console?(%{hidden: true}, result, %{port: 0}),
-    do: not answered?(result) and not Otp.hidden?()
+  # Unsigned heartbeats never name a port, and epmd may be out of reach. So a console has to show
+  # two signs: a hidden connection, signed heartbeats without a port, or an epmd that lacks it.
+  defp console?(peer, result, %{port: 0}) do
+    signed? = peer.heartbeat_form in [:sealed, :signed]
+    unregistered? = result.cause == :name_unregistered
 
-  defp console?(%{heartbeat_form: form}, result, %{port: 0}) when form in [:sealed, :signed],
-    do: result.cause == :name_unregistered
+    cond do
+      not peer.hidden -> signed? and unregistered?
+      # To a hidden node, all peers look hidden.
+      Otp.hidden?() -> false
+      signed? -> not answered?(result)
+      true -> unregistered?
+    end
+  end
 
   defp console?(_peer, _result, _place), do: false
 end

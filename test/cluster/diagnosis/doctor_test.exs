@@ -35,6 +35,16 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
     Beam.call(Lan.beam(host, name: nil), :erlang, :spawn, [NativeGossip.Doctor, :run, [options]])
   end
 
+  defp await_hidden_node_behind_firewall(context) do
+    host = Lan.host(context.network, 3)
+    hidden = Lan.beam(host, args: ["-hidden"])
+    Filter.guard_port(host, 4369, "reject with tcp reset")
+    assert Beam.call(hidden, Node, :connect, [hd(context.beams).name])
+    Lan.join(hidden, context.config)
+    codes = fn -> Enum.map(Lan.doctor(hd(context.beams)).findings, & &1.code) end
+    Await.until("it is found", codes, &(:epmd_refused in &1))
+  end
+
   for {what, tags} <- [
         "two interfaces": [hosts: [lans: [0, 1]], config: [multicast_if: :all, secret: @secret]],
         IPv6: [hosts: [family: :inet6], config: [multicast_addr: "ff02::4747"]],
@@ -109,14 +119,12 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
     Lan.join(console, context.config)
     run = fn -> Lan.doctor(context.doctor, config: context.config) end
     Await.until("it is noted", run, &match?(%{findings: [], notes: [%{code: :hidden}]}, &1))
+    await_hidden_node_behind_firewall(context)
+  end
 
-    host = Lan.host(context.network, 3)
-    hidden = Lan.beam(host, args: ["-hidden"])
-    Filter.guard_port(host, 4369, "reject with tcp reset")
-    assert Beam.call(hidden, Node, :connect, [hd(context.beams).name])
-    Lan.join(hidden, context.config)
-    codes = fn -> Enum.map(Lan.doctor(hd(context.beams)).findings, & &1.code) end
-    Await.until("it is found", codes, &(:epmd_refused in &1))
+  test "a hidden node isn't taken for a console because its unsigned heartbeats name no port",
+       context do
+    await_hidden_node_behind_firewall(context)
   end
 
   test "silence is only a note if a seed has an address, and the report says why", context do
