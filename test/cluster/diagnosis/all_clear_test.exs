@@ -2,15 +2,33 @@ defmodule NativeGossip.Cluster.Diagnosis.AllClearTest do
   @moduledoc "Healthy set-ups of the manual that no other test builds."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Beam, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
   alias NativeGossip.Dev.Network.Filter
-  alias NativeGossip.Test.AllClear
+  alias NativeGossip.Test.{AllClear, Global}
 
   defp child(beam, options \\ []), do: Lan.child(beam, [heartbeat_interval: 500] ++ options)
 
   defp assert_clear(beams) do
     Mesh.await(beams)
     AllClear.assert!(beams)
+  end
+
+  defp tool(host, name), do: Lan.beam(host, name: name, args: ~w(-hidden -dist_listen false))
+
+  # The console connects before it starts the application, as with `--remsh`. Otherwise a node
+  # that hears it may dial it at the same moment. Erlang then drops the console's dial in favour
+  # of the node's, which can't succeed.
+  defp start_console(host, beams, options \\ []) do
+    console = tool(host, "console")
+    Enum.each(beams, &Global.connect(console, &1))
+    child(console, options)
+    Await.until("it is heard", fn -> Enum.all?(beams, &hears_hidden_peer?/1) end, & &1)
+  end
+
+  defp hears_hidden_peer?(beam) do
+    Enum.any?(Beam.call(beam, NativeGossip, :topologies, []), fn {_name, pid} ->
+      Enum.any?(Beam.call(beam, NativeGossip, :peers, [pid]), & &1.hidden)
+    end)
   end
 
   test "pods with long names, a tunnel and an unused bridge, beside another secret",
@@ -43,12 +61,8 @@ defmodule NativeGossip.Cluster.Diagnosis.AllClearTest do
   test "a health check's rpc, and a hidden console that starts the application", context do
     [host | _] = hosts = Enum.map(1..2, &Lan.host(context.network, &1))
     [one | _] = beams = Enum.map(hosts, &child(Lan.beam(&1, args: Lan.resolve_flag())))
-    hidden = &Lan.beam(host, name: &1, args: ~w(-hidden -dist_listen false))
-
-    for tool <- [hidden.("rpc-1"), child(hidden.("console"))] do
-      assert Beam.call(tool, Node, :connect, [one.name])
-    end
-
+    Global.connect(tool(host, "rpc-1"), one)
+    start_console(host, beams)
     assert_clear(beams)
   end
 
@@ -57,8 +71,9 @@ defmodule NativeGossip.Cluster.Diagnosis.AllClearTest do
     test "an umbrella that starts the topology twice, with #{way}", %{seeds: seeds} = context do
       hosts = Enum.map(1..2, &Lan.host(context.network, &1))
       if seeds != [], do: Enum.each(hosts, &Filter.only_unicast/1)
-      start = &(&1 |> Lan.room() |> child(seeds: seeds) |> child(seeds: seeds))
-      assert_clear(Enum.map(hosts, start))
+      beams = Enum.map(hosts, &Lan.beam(&1, args: Lan.resolve_flag()))
+      for beam <- beams, _twice <- 1..2, do: child(beam, seeds: seeds)
+      assert_clear(beams)
     end
   end
 end
