@@ -7,7 +7,7 @@ defmodule NativeGossip.Doctor.Listener do
   alias NativeGossip.{Native, Status}
   alias NativeGossip.Diagnosis.Snapshot
   alias NativeGossip.Doctor.{Exchange, Plan}
-  alias NativeGossip.Topology.{Dns, Entry, Loop, SeedList}
+  alias NativeGossip.Topology.{Directory, Dns, Entry, Loop, SeedList}
   alias NativeGossip.Util.{Address, Clock}
 
   @opaque t :: {:running, Entry.t()} | {:own, Native.t(), Plan.t(), seeds :: [map]}
@@ -107,7 +107,10 @@ defmodule NativeGossip.Doctor.Listener do
   @doc "Returns the addresses and the port in a peer's heartbeats."
   @spec place(t, name :: String.t()) :: Native.place() | nil
   def place({:own, native, _plan, _seeds}, name), do: Native.place(native, name)
-  def place({:running, entry}, name), do: Native.place(entry.native, name)
+
+  # If the topology runs twice, the snapshot may be that of the duplicate (see `Snapshot.take/2`).
+  def place({:running, entry}, name),
+    do: Enum.find_value([entry | Directory.duplicates(entry)], &Native.place(&1.native, name))
 
   defp serve(native) do
     {_status, _events} = Native.serve(native, :nonode@nohost, _debug? = false, @slice)

@@ -73,6 +73,7 @@ defmodule NativeGossip.Cluster.Diagnosis.AllClearTest do
       if seeds != [], do: Enum.each(hosts, &Filter.only_unicast/1)
       beams = Enum.map(hosts, &Lan.beam(&1, args: Lan.resolve_flag()))
       for beam <- beams, _twice <- 1..2, do: child(beam, seeds: seeds)
+      if seeds != [], do: start_console(Lan.host(context.network, 3), beams, seeds: seeds)
       assert_clear(beams)
     end
   end
