@@ -30,9 +30,11 @@ defmodule NativeGossip.Test.AllClear do
     nsenter = System.find_executable("nsenter")
     enter = [nsenter, "--net=/proc/#{first.os_pid}/ns/net", "--"]
     outside = Beam.start_link(enter: enter, epmd_port: 4369, applications: [])
+    configs = Beam.call(first, __MODULE__, :configs, [])
+    runs = Enum.map(configs, &doctor_options(&1, beams -- ours))
 
     unexpected = fn ->
-      for {code, text} <- alarms(ours, outside), code not in allowed, do: text
+      for {code, text} <- alarms(ours, outside, runs), code not in allowed, do: text
     end
 
     Await.until("every tool gives the all-clear", unexpected, &(&1 == []), within: @patience)
@@ -47,10 +49,16 @@ defmodule NativeGossip.Test.AllClear do
     end
   end
 
+  # One interval is enough to hear our nodes. A stock node may be silent for 5 s whatever the
+  # config says, so beside one the doctor listens for its default time.
+  defp doctor_options(config, [] = _other_nodes),
+    do: [config: config, seconds: ceil(Keyword.get(config, :heartbeat_interval, 5_000) / 1_000)]
+
+  defp doctor_options(config, _other_nodes), do: [config: config]
+
   # The nodes are asked last, when they have had time to hear their neighbours.
-  defp alarms([first | _] = beams, outside) do
-    configs = Beam.call(first, __MODULE__, :configs, [])
-    of_outside = Beam.call(outside, __MODULE__, :ask_doctors, [configs])
+  defp alarms(beams, outside, runs) do
+    of_outside = Beam.call(outside, __MODULE__, :ask_doctors, [runs])
     of_outside ++ Enum.concat(Beam.call_all(beams, __MODULE__, :ask_node, []))
   end
 
@@ -65,12 +73,8 @@ defmodule NativeGossip.Test.AllClear do
 
   @doc false
   @spec ask_doctors([keyword]) :: [alarm]
-  def ask_doctors(configs) do
-    concurrently(configs, fn config ->
-      seconds = ceil(Keyword.get(config, :heartbeat_interval, 5_000) / 1_000)
-      describe(Doctor.run(config: config, seconds: seconds).findings, "the doctor outside")
-    end)
-  end
+  def ask_doctors(runs),
+    do: concurrently(runs, &describe(Doctor.run(&1).findings, "the doctor outside"))
 
   @doc false
   @spec ask_node() :: [alarm]
