@@ -90,7 +90,8 @@ defmodule NativeGossip.Doctor.Probes do
 
   # A console that has started the application sends heartbeats, but rightly listens on no port.
   # Unsigned heartbeats never name a port, and epmd may be out of reach. So a console has to show
-  # two signs: a hidden connection, signed heartbeats without a port, or an epmd that lacks it.
+  # two of three signs: its connection is hidden, its signed heartbeats name no port, or epmd
+  # doesn't know its name.
   defp console?(peer, result, %{port: 0}) do
     signed? = peer.heartbeat_form in [:sealed, :signed]
     unregistered? = result.cause == :name_unregistered
