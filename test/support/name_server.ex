@@ -30,13 +30,17 @@ defmodule NativeGossip.Test.NameServer do
   @spec put(pid, zone) :: :ok
   def put(server, zone), do: Agent.update(server, &%{&1 | zone: zone})
 
+  @doc "From now on, each answer over UDP takes this long."
+  @spec delay(pid, ms :: non_neg_integer) :: :ok
+  def delay(server, ms), do: Agent.update(server, &%{&1 | delay: ms})
+
   @doc "The names and types that were asked for."
   @spec queries(pid) :: [{String.t(), atom}]
   def queries(server), do: Agent.get(server, &Enum.uniq(&1.queries))
 
   # It runs in this VM. Only its sockets are in the host's namespace.
   defp listen(host, address, zone) do
-    {:ok, server} = Agent.start_link(fn -> %{zone: zone, queries: []} end)
+    {:ok, server} = Agent.start_link(fn -> %{zone: zone, queries: [], delay: 0} end)
     options = [:binary, ip: address, active: false, netns: "/proc/#{host.os_pid}/ns/net"]
     {:ok, udp} = :gen_udp.open(53, [recbuf: 1_000_000] ++ options)
     {:ok, tcp} = :gen_tcp.listen(53, [packet: 2] ++ options)
@@ -48,8 +52,10 @@ defmodule NativeGossip.Test.NameServer do
   defp serve_udp(server, socket) do
     with {:ok, {address, port, packet}} <- :gen_udp.recv(socket, 0) do
       _ =
-        with {:ok, answer} <- answer(server, packet, 512),
-             do: :gen_udp.send(socket, address, port, answer)
+        with {:ok, answer} <- answer(server, packet, 512) do
+          delay = Agent.get(server, & &1.delay)
+          :timer.apply_after(delay, :gen_udp, :send, [socket, address, port, answer])
+        end
 
       serve_udp(server, socket)
     end

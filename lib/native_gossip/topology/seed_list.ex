@@ -85,16 +85,19 @@ defmodule NativeGossip.Topology.SeedList do
     _kind, reason -> {:error, reason}
   end
 
+  @doc "The names that have timed out, if there are several, so that they have to take turns."
+  @spec queued(t) :: [String.t()]
+  def queued(%{timed_out: [_, _ | _] = names}), do: names
+  def queued(_list), do: []
+
   @doc """
   Call this before each round. Among the names that have timed out, it lets those go first that
   seem to be back. They may time out again, so it never does that in two rounds in a row.
   Otherwise the other names might never get their turn.
   """
   @spec prefer(t, back? :: (String.t() -> boolean)) :: t
-  def prefer(%{preferred: [], timed_out: [_, _ | _] = names} = list, back?) do
-    answers = Task.async_stream(names, back?, max_concurrency: length(names), timeout: :infinity)
-    %{list | preferred: for({name, {:ok, true}} <- Enum.zip(names, answers), do: name)}
-  end
+  def prefer(%{preferred: []} = list, back?),
+    do: %{list | preferred: Enum.filter(queued(list), back?)}
 
   def prefer(list, _back?), do: %{list | preferred: []}
 

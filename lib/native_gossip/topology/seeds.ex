@@ -13,15 +13,16 @@ defmodule NativeGossip.Topology.Seeds do
   # answer.
   @timeout_ms 10_000
 
-  # A name server that works answers within this time.
+  # A name server that works answers within this time, unless the link is slow.
   @answer_ms 400
 
   @retry_ms 1_000
 
   # `reported` maps each host name to its `Throttle` history, which limits the events about that
   # name. The history of the `:seeds_cut` event is under the key `:too_many_addresses`.
+  # `back_late` has the names that turned out to be back in the DNS after the last round had begun.
   @enforce_keys [:entry, :list]
-  defstruct @enforce_keys ++ [reported: %{}]
+  defstruct @enforce_keys ++ [reported: %{}, back_late: []]
 
   @spec start_link(Entry.t()) :: GenServer.on_start()
   def start_link(entry), do: GenServer.start_link(__MODULE__, entry)
@@ -34,7 +35,7 @@ defmodule NativeGossip.Topology.Seeds do
 
   @impl true
   def handle_info(:round, state) do
-    {state, pause} = if room?(), do: look_up(state), else: {state, @retry_ms}
+    {state, pause} = if room?(), do: run_round(state), else: {state, @retry_ms}
     Process.send_after(self(), :round, pause)
     {:noreply, state}
   end
@@ -45,12 +46,27 @@ defmodule NativeGossip.Topology.Seeds do
   # again and again, and take the topology down.
   defp room?, do: :erlang.system_info(:process_count) < 0.99 * :erlang.system_info(:process_limit)
 
-  defp look_up(%{entry: entry} = state) do
-    family = Address.family(entry.options.multicast_addr)
-    list = SeedList.prefer(state.list, &back?(&1, family))
-    answers = SeedList.look_up(list, family, &Dns.seed/2, @timeout_ms)
-    peers = connected_addresses(entry)
-    state = Enum.reduce(answers, %{state | list: list}, &learn(&2, &1, peers))
+  # Names that have timed out take turns, but those that are back in the DNS go first. The round
+  # only waits briefly to learn which these are, or a dead name server would delay every turn.
+  # Slower queries go on beside the lookups, and their answers count for the next round.
+  defp run_round(state) do
+    family = Address.family(state.entry.options.multicast_addr)
+    ask = &Task.async(fn -> {&1, back?(&1, family)} end)
+    queries = state.list |> SeedList.queued() |> Enum.map(ask) |> Task.yield_many(@answer_ms)
+    back = for {_query, {:ok, {name, true}}} <- queries, do: name
+
+    list = SeedList.prefer(state.list, &(&1 in back or &1 in state.back_late))
+    {state, pause} = look_up(%{state | list: list}, family)
+
+    late_answers = for {query, nil} <- queries, do: Task.shutdown(query, :brutal_kill)
+    back_late = for {:ok, {name, true}} <- late_answers, do: name
+    {%{state | back_late: back_late}, pause}
+  end
+
+  defp look_up(state, family) do
+    answers = SeedList.look_up(state.list, family, &Dns.seed/2, @timeout_ms)
+    peers = connected_addresses(state.entry)
+    state = Enum.reduce(answers, state, &learn(&2, &1, peers))
     {state, SeedList.pause(state.list, peers)}
   end
 
@@ -59,7 +75,7 @@ defmodule NativeGossip.Topology.Seeds do
   defp back?(name, family) do
     types = [if(family == :inet, do: :a, else: :aaaa), :srv]
     queries = for type <- types, do: fn -> :inet_res.getbyname(~c"#{name}", type) end
-    match?({:ok, _records}, Deadline.first(queries, 0, @answer_ms))
+    match?({:ok, _records}, Deadline.first(queries, 0, @timeout_ms))
   end
 
   defp learn(state, {name, answer}, peers) do
