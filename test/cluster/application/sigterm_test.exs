@@ -89,6 +89,25 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     Await.until("it has arrived", arrived, &(&1 == {:message_queue_len, 1}))
   end
 
+  test "a child under :kernel_safe_sup stops without being killed, and sets the timeout",
+       context do
+    [one, peer] = beams = Enum.map(1..2, &Lan.room(Lan.host(context.network, &1)))
+    Beam.prepare_topology(one)
+
+    # The first of these stops last, and holds the VM so that the test can look at it.
+    holder = LastWords.child_spec({Process, :sleep, [:infinity]})
+    {:ok, last} = Beam.call(one, Supervisor, :start_child, [:kernel_safe_sup, holder])
+    {:ok, _pid} = Beam.call(one, Supervisor, :start_child, [:kernel_safe_sup, child()])
+    Lan.child(peer)
+    Mesh.await(beams)
+
+    OsProcess.terminate(one.os_pid)
+    on_exit(fn -> OsProcess.kill(one.os_pid) end)
+    doing = fn -> Beam.call(one, Process, :info, [last, :current_function]) end
+    Await.until("ours has stopped", doing, &(&1 == {:current_function, {Process, :sleep, 1}}))
+    assert timeout_ms(one, peer) == 8_000
+  end
+
   test "stopping only a topology gives no timeout to a healthy connection", context do
     [one, peer] = start(Enum.map(1..2, &Lan.host(context.network, &1)), :tcp, context.tmp_dir)
     :ok = Beam.call(one, Inside, :stop_application, [])
