@@ -81,10 +81,12 @@ defmodule Mix.NativeGossip.Library do
 
     # Tests set this to `portable`, which makes Linux run the socket code of other systems.
     features = System.get_env("NATIVE_GOSSIP_FEATURES", "")
-    folder = Path.join(target_folder(cargo), features)
+    {metadata, _status} = System.cmd(cargo, @metadata, stderr_to_stdout: true)
+    folder = Path.join(target_folder(metadata), features)
     arguments = @build ++ ["--features=#{features}", "--target-dir", folder]
+    env = [{"CARGO_BUILD_BUILD_DIR", build_folder(folder, features, metadata)} | flags()]
 
-    case System.cmd(cargo, arguments, env: [{"CARGO_BUILD_BUILD_DIR", folder} | flags()]) do
+    case System.cmd(cargo, arguments, env: env) do
       {output, 0} -> File.read!(library_path(output))
       {_, _status} -> Mix.raise("#{failed} cargo failed; see above.\n#{remedy()}")
     end
@@ -107,16 +109,31 @@ defmodule Mix.NativeGossip.Library do
   # notice if another build has replaced it. So no two builds may share a folder, neither for
   # their results nor for intermediate files. If the user has moved the target folder, other
   # projects may use it too, and this checkout gets a subfolder.
-  defp target_folder(cargo) do
+  defp target_folder(metadata) do
     own = Path.expand("target")
-    {output, _status} = System.cmd(cargo, @metadata, stderr_to_stdout: true)
+    target = directory(metadata, "target")
 
-    with [_, path] <- Regex.run(~r/"target_directory":"([^"]+)"/, output),
-         moved when moved != own <- Path.expand(unescape(path)) do
-      Path.join(moved, "native_gossip-#{Mix.Project.config()[:version]}-#{:erlang.phash2(own)}")
+    if target in [nil, own] do
+      own
     else
-      _own_or_unknown -> own
+      Path.join(target, "native_gossip-#{Mix.Project.config()[:version]}-#{:erlang.phash2(own)}")
     end
+  end
+
+  # The folder for intermediate files. Cargo reads braces in this setting as a template, and they
+  # can't be escaped. But its default is the target folder, so it can stay unset, unless the user
+  # has moved it. A relative path then leaves out the braces.
+  defp build_folder(target, features, metadata) do
+    cond do
+      not String.contains?(target, ["{", "}"]) -> target
+      directory(metadata, "build") == directory(metadata, "target") -> nil
+      true -> Path.join("target", features)
+    end
+  end
+
+  defp directory(metadata, kind) do
+    with [_, path] <- Regex.run(~r/"#{kind}_directory":"([^"]+)"/, metadata),
+         do: Path.expand(unescape(path))
   end
 
   # Cargo's configuration can move the library, so its path is read from the JSON that cargo

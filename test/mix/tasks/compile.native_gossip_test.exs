@@ -24,6 +24,22 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
     assert NativeGossip.run([]) == {:noop, []}
   end
 
+  @tag :slow
+  test "cargo builds in a folder with braces, wherever its results go", %{tmp_dir: folder} do
+    before = Map.new(~w(CARGO_TARGET_DIR CARGO_BUILD_BUILD_DIR), &{&1, System.get_env(&1)})
+    on_exit(fn -> System.put_env(before) end)
+    clone = Path.join(folder, "job-{linux}")
+    shared = Path.join(folder, "shared")
+    write_empty_crate(clone)
+
+    for target <- [nil, Path.join(folder, "cache-{linux}")], build <- [nil, shared] do
+      System.put_env(%{"CARGO_TARGET_DIR" => target, "CARGO_BUILD_BUILD_DIR" => build})
+      assert File.cd!(clone, fn -> Library.fetch!(quiet: true) end) != ""
+    end
+
+    refute File.exists?(shared)
+  end
+
   test "the usual spellings of a system find its library" do
     for {target, systems} <- [
           {"x86_64-unknown-linux-gnu", ~w(
@@ -189,6 +205,29 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
       System.put_env("NATIVE_GOSSIP_BUILD", "1")
       assert_raise Mix.Error, ~r/NATIVE_GOSSIP_BUILD is set.*cargo isn't in PATH/s, &compile/0
     end
+  end
+
+  defp write_empty_crate(folder) do
+    File.mkdir_p!(Path.join(folder, "src"))
+    File.write!(Path.join(folder, "src/lib.rs"), "")
+
+    File.write!(Path.join(folder, "Cargo.toml"), """
+    [workspace]
+
+    [package]
+    name = "native_gossip_nif"
+    version = "0.1.0"
+    edition = "2021"
+    rust-version = "1.56"
+
+    [lib]
+    crate-type = ["cdylib"]
+
+    [features]
+    portable = []
+    """)
+
+    {_, 0} = System.cmd("cargo", ~w(generate-lockfile --quiet --offline), cd: folder)
   end
 
   defp compile, do: NativeGossip.run([])
