@@ -48,8 +48,16 @@ defmodule NativeGossip.Diagnosis.Snapshot do
       stand_ins =
         if deaf?(own) and not own.status.draining, do: Directory.duplicates(entry), else: []
 
-      {:ok, Enum.find_value(stand_ins, own, &take_if_hearing(&1, wanted))}
+      hearing = Enum.filter(stand_ins, &hears_silent_peers?(&1, own))
+      {:ok, Enum.find_value(hearing, own, &take_if_hearing(&1, wanted))}
     end
+  end
+
+  # A duplicate that has never heard a peer doesn't miss it, so its findings can't tell. But it
+  # only has a place for the peers that it has heard lately.
+  defp hears_silent_peers?(duplicate, own) do
+    silent = for %{code: :fell_silent, nodes: [name]} <- own.status.findings, do: name
+    Enum.all?(silent, &(Native.place(duplicate.native, &1) != nil))
   end
 
   defp take_if_hearing(entry, wanted) do

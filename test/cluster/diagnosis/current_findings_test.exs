@@ -20,6 +20,21 @@ defmodule NativeGossip.Cluster.Diagnosis.CurrentFindingsTest do
     hd(Await.until("#{code}", findings, &match?([%{code: ^code, level: ^level}], &1)))
   end
 
+  test "a duplicate topology that has never heard a peer doesn't hide its silence", context do
+    hosts = [context.here, context.there, Lan.host(context.network, 3)]
+    [one, silent, _heard] = beams = Enum.map(hosts, &Lan.child(Lan.room(&1)))
+    peers = fn -> Lan.status(one).peers.connected end
+    Mesh.await(beams)
+    Await.until("it hears both", peers, &(&1 == 2))
+    [lan: first] = Beam.call(one, NativeGossip, :topologies, [])
+
+    Filter.drop_udp_of(context.here, context.there, 45_892)
+    Lan.child(one)
+    findings = fn -> Beam.call(one, NativeGossip, :status, [first]).findings end
+    missed? = &(&1.code == :fell_silent and &1.nodes == ["#{silent.name}"])
+    assert Await.until("it is missed", findings, &Enum.any?(&1, missed?))
+  end
+
   test "a new cause replaces the old one, in the doctor at once", %{here: here, there: there} do
     one = Lan.beam(here)
     wrapped = [strategy: NativeGossip.Strategy, connect: {Node, :connect, []}]
