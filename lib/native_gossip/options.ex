@@ -205,6 +205,10 @@ defmodule NativeGossip.Options do
   defp shown(:secret, wrong) when not is_binary(wrong) and wrong not in [nil, []], do: @hidden
   defp shown(_name, wrong), do: Redacted.show(wrong)
 
+  # A pair that begins with an atom isn't a seed, but for example `{:system, "SEEDS"}`.
+  defp advice(:seeds, {host, port}) when not is_atom(host) and port not in 1..65_535,
+    do: "; the port must be an integer from 1 to 65535" <> advice(port)
+
   defp advice(name, wrong) do
     if name == :seeds and inspect(wrong) =~ "@" do
       "; a seed is a host, not a node: give the part after the @, as a string"

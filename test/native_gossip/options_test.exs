@@ -94,7 +94,7 @@ defmodule NativeGossip.OptionsTest do
       "[fd00::5]:",
       "[fd00::5]4000",
       {"app", 0},
-      {"app", "4000"},
+      {"app", "http"},
       {"app:4000", 4000},
       {:app, 4000},
       {{1, 2, 3}, 4000}

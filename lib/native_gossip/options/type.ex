@@ -16,6 +16,8 @@ defmodule NativeGossip.Options.Type do
           | :secret
           | :seed
 
+  @port {:integer, 1..65_535}
+
   @quotes ~w(" ' “ ” ‘ ’)
 
   @synonyms %{true => ~w(1 yes on), false => ~w(0 no off)}
@@ -58,6 +60,9 @@ defmodule NativeGossip.Options.Type do
   # For seeds and interfaces, an environment variable that is unset (nil) or empty means the
   # option's default.
   def clean({:list, :seed, _max}, nil), do: []
+
+  def clean({:list, :seed, _max}, {_host, _port} = pair), do: clean(:seed, pair)
+  def clean(:seed, {host, port}), do: {clean(:seed, host), clean(@port, port)}
 
   def clean({:list, :interface, _max}, given) when given != [] do
     with [] <- clean_each(:interface, given), do: nil

@@ -40,6 +40,24 @@ defmodule NativeGossip.Options.TextValuesTest do
     end
   end
 
+  test "both halves of a seed's pair may come from an env file" do
+    for host <- ["10.0.0.6", ~s("10.0.0.6"\r\n), {10, 0, 0, 6}],
+        port <- [4000, "4000", " '4000'\n"],
+        seeds <- [{host, port}, [{host, port}]] do
+      assert Options.validate!([seeds: seeds], :lan).seeds == [{{10, 0, 0, 6}, 4000}]
+    end
+  end
+
+  test "the error about a pair says what a port must be, if the port is wrong" do
+    refusal = &assert_raise(ArgumentError, fn -> warnings(seeds: [&1]) end).message
+
+    for port <- [0, "65536", "http", "", nil, ~c"4000"],
+        do: assert(refusal.({"db", port}) =~ "the port must be an integer from 1 to 65535")
+
+    assert refusal.({"db", nil}) =~ "isn't set"
+    refute refusal.({"10.0.0.300", "4000"}) =~ "the port must"
+  end
+
   test "a wrong repair is named, with those that exist" do
     for {given, shown} <- [
           {"global,socket", ~s("socket")},
