@@ -82,8 +82,15 @@ defmodule NativeGossip.Doctor.Findings do
   defp note?(%{code: :bound_to_one_address}, %{status: %{node: nil}} = facts),
     do: facts.setup.seeds?
 
-  defp note?(%{code: :hidden, nodes: [name]}, facts),
+  defp note?(%{code: code, nodes: [name]}, facts) when code in [:hidden | @of_connections],
     do: name in facts.consoles and not alone?(facts)
+
+  # A tunnel has no multicast, which is harmless if nodes can meet on another interface. The
+  # loopback doesn't count, because it leads to no other host.
+  defp note?(%{code: :no_multicast}, facts) do
+    usable? = &(&1.multicast? and not Address.loopback?(&1.address))
+    not alone?(facts) and Enum.any?(needed_interfaces(facts), usable?)
+  end
 
   defp note?(finding, _facts), do: StatusRules.advice?(finding)
 
@@ -98,6 +105,7 @@ defmodule NativeGossip.Doctor.Findings do
 
   # The doctor's probes are newer than the topology's, and a node that isn't heard any more has
   # stopped. So a finding about a connection only stays if its node is heard and wasn't probed.
+  # It also stays for a console, since a node that has registered with another epmd looks the same.
   defp of_status(facts) do
     unprobed =
       Enum.map(facts.nodes, & &1.name) -- Enum.map(facts.probes, &Atom.to_string(&1.node))
@@ -107,7 +115,7 @@ defmodule NativeGossip.Doctor.Findings do
         false
 
       %{code: code, nodes: nodes} when code in @of_connections ->
-        Enum.any?(unprobed, &(nodes == [&1]))
+        Enum.any?(unprobed ++ facts.consoles, &(nodes == [&1]))
 
       _other ->
         true

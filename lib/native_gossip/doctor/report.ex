@@ -4,8 +4,8 @@ defmodule NativeGossip.Doctor.Report do
 
     * `findings`: what keeps nodes from meeting, causes first. Each has the fields of
       `NativeGossip.Finding`, and the deprecated `kind`, `cause`, `expected` and `remedy`.
-    * `notes`: findings about the configuration, consoles and other clusters on the network, and
-      `alone` if the doctor can't hear the seeds. They don't make the report fail.
+    * `notes`: findings about the configuration, consoles, tunnels and other clusters on the
+      network, and `alone` if the doctor can't hear the seeds. They don't make the report fail.
     * `facts`: what the doctor observed, for debugging. The keys may change.
   """
 

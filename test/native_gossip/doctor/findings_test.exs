@@ -1,0 +1,59 @@
+defmodule NativeGossip.Doctor.FindingsTest do
+  use ExUnit.Case, async: true
+
+  alias NativeGossip.Doctor.Findings
+  alias NativeGossip.Finding
+  alias NativeGossip.Topology.Setup
+
+  @local_peer %{name: "b@host", address: {127, 0, 0, 1}, shared_ms: nil}
+  @eth0 %{name: "eth0", index: 2, address: {10, 0, 0, 5}, echo: :heard, multicast?: true}
+
+  # The codes of the findings and of the notes, for a doctor in a node with a peer on its host.
+  defp codes(changes, findings_of_status \\ []) do
+    status = %{
+      node: :a@host,
+      findings: findings_of_status,
+      socket: %{target: {{233, 252, 1, 32}, 45_892}},
+      counters: %{cluster: 0},
+      memberships: [],
+      seeds: []
+    }
+
+    facts = %{
+      status: status,
+      ours: status.node,
+      setup: %Setup{},
+      options: %{warn_interfaces: false},
+      disabled?: false,
+      guessed?: false,
+      interfaces: [@eth0],
+      nodes: [@local_peer],
+      consoles: [],
+      probes: [],
+      to: nil
+    }
+
+    {findings, notes} = Findings.of(Enum.into(changes, facts))
+    {Enum.map(findings, & &1.code), Enum.map(notes, & &1.code)}
+  end
+
+  test "the status's finding about a node that looks like a console stays" do
+    for code <- [:name_unregistered, :not_connected] do
+      finding = %Finding{code: code, level: :warning, nodes: ["c@host"], seen: "", fix: ""}
+
+      assert codes([consoles: ["c@host"]], [finding]) == {[], [code]}
+      assert codes([consoles: ["c@host"], nodes: []], [finding]) == {[code], []}
+    end
+  end
+
+  test "a tunnel is only a note if the node has a peer, and multicast on another interface" do
+    tunnel = %{@eth0 | name: "wg0", address: {10, 9, 0, 5}, multicast?: false}
+    loopback = %{@eth0 | name: "lo", address: {127, 0, 0, 1}}
+
+    assert codes(interfaces: [tunnel, @eth0]) == {[], [:no_multicast]}
+    assert codes(interfaces: [tunnel, @eth0], nodes: []) == {[:no_multicast], []}
+
+    for others <- [[], [loopback], [%{@eth0 | echo: :unheard}]],
+        do: assert(codes(interfaces: [tunnel | others]) == {[:no_multicast], []})
+  end
+end
