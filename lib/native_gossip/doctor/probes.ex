@@ -5,7 +5,7 @@ defmodule NativeGossip.Doctor.Probes do
   alias NativeGossip.{Native, Otp, Peer}
   alias NativeGossip.Diagnosis.Prober
   alias NativeGossip.Topology.Distribution
-  alias NativeGossip.Util.Address
+  alias NativeGossip.Util.{Address, NodeName}
 
   # Each probed name becomes an atom, so there is a limit. A few nodes of a large cluster show
   # what is wrong with all.
@@ -18,7 +18,7 @@ defmodule NativeGossip.Doctor.Probes do
   @spec run(facts, places :: %{String.t() => Native.place() | nil}) :: facts when facts: map
   def run(facts, places) do
     peers = choose(facts)
-    results = with_likeliest_flags(&probe_all(peers, facts, places, &1))
+    results = with_likeliest_flags(peers, &probe_all(peers, facts, places, &1))
 
     {consoles, others} =
       peers
@@ -46,19 +46,40 @@ defmodule NativeGossip.Doctor.Probes do
   # If this VM isn't a node, the probe has no distribution settings to copy. It gets a made-up
   # name for the handshake, and the IP family in which more of the nodes answer. That needn't be
   # the family of their heartbeats.
-  defp with_likeliest_flags(probe_all) do
+  defp with_likeliest_flags(peers, probe_all) do
     if Node.alive?() do
       probe_all.([])
     else
       {family, transport} = Distribution.carrier()
       ours = :"native_gossip_doctor@#{:net_adm.localhost()}"
       over = &probe_all.(ours: ours, carrier: {&1, transport})
-      results = over.(family)
 
-      if Enum.all?(results, &answered?/1),
-        do: results,
-        else: Enum.max_by([results, over.(Address.other_family(family))], &score/1)
+      cond do
+        Enum.all?(peers, &ipv6_name?/1) -> over.(:inet6)
+        Enum.any?(peers, &ipv6_name?/1) -> probe_mixed_names(peers, over)
+        true -> or_other_family(over.(family), family, over)
+      end
     end
+  end
+
+  # Such a node may answer over IPv4 too, but its peers dial it over IPv6.
+  defp ipv6_name?(peer), do: String.contains?(NodeName.host(peer.name), ":")
+
+  # A name with an IPv6 address must answer over IPv6. If it does, but most nodes use IPv4, the
+  # result for IPv4 shows whether those can reach it.
+  defp probe_mixed_names(peers, over) do
+    over_ipv6 = over.(:inet6)
+    likeliest = or_other_family(over_ipv6, :inet6, over)
+
+    for {peer, ipv6, likelier} <- Enum.zip([peers, over_ipv6, likeliest]) do
+      if ipv6_name?(peer) and not answered?(ipv6), do: ipv6, else: likelier
+    end
+  end
+
+  defp or_other_family(results, family, over) do
+    if Enum.all?(results, &answered?/1),
+      do: results,
+      else: Enum.max_by([results, over.(Address.other_family(family))], &score/1)
   end
 
   # If as many nodes answer in both families, the one wins in which more have an address.

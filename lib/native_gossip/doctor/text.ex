@@ -84,6 +84,9 @@ defmodule NativeGossip.Doctor.Text do
       else: []
   end
 
+  defp verdict([], %{nodes: []}),
+    do: [:yellow, "No node could be tested, because none was heard.", :reset]
+
   defp verdict([], facts) do
     caveat = if facts.status.node, do: "", else: " The cookies may still differ."
     [:green, "Nothing wrong found, #{count(length(facts.nodes), "node")} heard.", :reset, caveat]

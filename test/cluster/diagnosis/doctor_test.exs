@@ -93,6 +93,24 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
     await_codes(context, [:send_by, :send_by])
   end
 
+  @tag config: [secret: @secret, resolve: true]
+  test "a name with an IPv6 address is probed over IPv6, whatever other nodes use", context do
+    [here, there] = for host <- [context.here, context.there], do: %{host | family: :inet6}
+    Enum.each([here, there], &Interface.add_address/1)
+    args = ~w(-kernel inet_dist_listen_min 9100)
+    ipv6 = Lan.beam(%{there | address: "fd00:77::2"}, name: "v6", args: args)
+    Lan.join(ipv6, context.config)
+    Filter.guard_port(there, 9100, "meta nfproto ipv6 reject with tcp reset")
+    assert "#{await_codes(context, [:name_elsewhere])}" =~ "[fd00:77::2]:9100 refuses"
+
+    # The other nodes have no way to dial it, which an answer over IPv6 must not hide.
+    Filter.guard_port(there, 9100, nil)
+    await_codes(%{context | config: [secret: @secret]}, [:family])
+
+    Enum.each(context.beams, &Beam.stop/1)
+    assert [%{facts: %{family: :inet6}}] = await_codes(context, []).facts.probes
+  end
+
   test "only the doctor at the given host counts, and it shows what gets lost", context do
     to = [to: context.there.address, probe: false]
     answer(Lan.host(context.network, 3), [])
@@ -129,7 +147,9 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
 
   test "silence is only a note if a seed has an address, and the report says why", context do
     report = await_codes(%{context | config: [port: 4000, seeds: context.there.address]}, [])
-    assert "#{report}" =~ "weren't tested"
+    assert "#{report}" =~ ~r/No node could be tested.*seeds/s
+    refute "#{report}" =~ "Nothing wrong"
+    assert Report.json(report) =~ ~s("ok":true)
     await_codes(%{context | config: [port: 4000, seeds: "typo.test"]}, [:alone])
   end
 end
