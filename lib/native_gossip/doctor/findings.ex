@@ -105,7 +105,7 @@ defmodule NativeGossip.Doctor.Findings do
 
   # The doctor's probes are newer than the topology's, and a node that isn't heard any more has
   # stopped. So a finding about a connection only stays if its node is heard and wasn't probed.
-  # It also stays for a console, since a node that has registered with another epmd looks the same.
+  # It also stays for a console, because a node that uses another epmd looks the same.
   defp of_status(facts) do
     unprobed =
       Enum.map(facts.nodes, & &1.name) -- Enum.map(facts.probes, &Atom.to_string(&1.node))

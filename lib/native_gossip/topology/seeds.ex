@@ -20,7 +20,7 @@ defmodule NativeGossip.Topology.Seeds do
 
   # `reported` maps each host name to its `Throttle` history, which limits the events about that
   # name. The history of the `:seeds_cut` event is under the key `:too_many_addresses`.
-  # `back_late` has the names that turned out to be back in the DNS after the last round had begun.
+  # `back_late` has the names that turned out to be back in the DNS during the last round.
   @enforce_keys [:entry, :list]
   defstruct @enforce_keys ++ [reported: %{}, back_late: []]
 
