@@ -3,7 +3,7 @@ defmodule NativeGossip.Diagnosis.Snapshot do
   # The facts about a topology at one moment, and the status that follows from them.
 
   alias NativeGossip.{Finding, Native, Peer, Status}
-  alias NativeGossip.Diagnosis.{Causes, HeldStart, MnesiaWatch, StatusRules}
+  alias NativeGossip.Diagnosis.{Causes, HeldStart, MnesiaWatch, StatusRules, Thresholds}
   alias NativeGossip.Repair.{GlobalGuard, Limits}
   alias NativeGossip.Topology.{Directory, Entry, Event, Loop, NodeWatch, Setup}
   alias NativeGossip.Util.Address
@@ -48,16 +48,23 @@ defmodule NativeGossip.Diagnosis.Snapshot do
       stand_ins =
         if deaf?(own) and not own.status.draining, do: Directory.duplicates(entry), else: []
 
-      hearing = Enum.filter(stand_ins, &hears_silent_peers?(&1, own))
+      silent = for %{code: :fell_silent, nodes: [name]} <- own.status.findings, do: name
+      hearing = Enum.filter(stand_ins, &hears_all?(&1, silent, own.status.interval_ms))
       {:ok, Enum.find_value(hearing, own, &take_if_hearing(&1, wanted))}
     end
   end
 
-  # A duplicate that has never heard a peer doesn't miss it, so its findings can't tell. But it
-  # only has a place for the peers that it has heard lately.
-  defp hears_silent_peers?(duplicate, own) do
-    silent = for %{code: :fell_silent, nodes: [name]} <- own.status.findings, do: name
-    Enum.all?(silent, &(Native.place(duplicate.native, &1) != nil))
+  # A duplicate that has never heard a peer doesn't miss it, so its findings can't tell. A peer
+  # whose goodbye it has heard counts too, because a drained node sends nothing after that.
+  defp hears_all?(_duplicate, [], _interval_ms), do: true
+
+  defp hears_all?(duplicate, names, interval_ms) do
+    heard? = &(&1.state == :leaving or Thresholds.recent?(&1.heard_ms, interval_ms))
+
+    case Loop.ask(duplicate, &Native.peers/1) do
+      {:ok, peers} -> names -- for(peer <- peers, heard?.(peer), do: peer.name) == []
+      {:error, _stopped_or_busy} -> false
+    end
   end
 
   defp take_if_hearing(entry, wanted) do

@@ -35,6 +35,25 @@ defmodule NativeGossip.Cluster.Diagnosis.CurrentFindingsTest do
     assert Await.until("it is missed", findings, &Enum.any?(&1, missed?))
   end
 
+  test "a drained peer isn't silent if only a duplicate topology got its goodbye", context do
+    hosts = [context.here, context.there, Lan.host(context.network, 3)]
+    Enum.each(hosts, &Filter.only_unicast/1)
+    options = [seeds: Enum.map(hosts, & &1.address), heartbeat_interval: 500]
+    [one, drained, _staying] = Enum.map(hosts, &Lan.child(Lan.room(&1), options))
+    [lan: first] = Beam.call(one, NativeGossip, :topologies, [])
+    heard_ms = &for(peer <- Beam.call(one, NativeGossip, :peers, [&1]), do: peer.heard_ms)
+    Await.until("it hears both", fn -> heard_ms.(first) end, &match?([_, _], &1))
+
+    Lan.child(one, options)
+    [second] = Keyword.values(Beam.call(one, NativeGossip, :topologies, [])) -- [first]
+    Await.until("the duplicate takes over", fn -> heard_ms.(first) end, &(Enum.min(&1) > 2_000))
+    Await.until("it hears both", fn -> heard_ms.(second) end, &match?([_, _], &1))
+
+    Beam.call(drained, NativeGossip, :drain, [:lan])
+    Await.until("the goodbye is old", fn -> heard_ms.(second) end, &(Enum.max(&1) > 33_000))
+    assert Beam.call(one, NativeGossip, :status, [first]).findings == []
+  end
+
   test "a new cause replaces the old one, in the doctor at once", %{here: here, there: there} do
     one = Lan.beam(here)
     wrapped = [strategy: NativeGossip.Strategy, connect: {Node, :connect, []}]
