@@ -34,6 +34,7 @@ defmodule NativeGossip.Doctor.Findings do
     all = of_status(facts) ++ of_probes(facts) ++ own
     all = if alone?(facts), do: StatusRules.add_alone(all, facts.status, facts.setup), else: all
     {notes, findings} = all |> Finding.sort() |> Enum.split_with(&note?(&1, facts))
+    notes = Finding.sort(notes ++ of_unconnected_consoles(facts))
 
     cond do
       facts.disabled? ->
@@ -82,7 +83,7 @@ defmodule NativeGossip.Doctor.Findings do
   defp note?(%{code: :bound_to_one_address}, %{status: %{node: nil}} = facts),
     do: facts.setup.seeds?
 
-  defp note?(%{code: code, nodes: [name]}, facts) when code in [:hidden | @of_connections],
+  defp note?(%{code: :hidden, nodes: [name]}, facts),
     do: name in facts.consoles and not alone?(facts)
 
   # A tunnel has no multicast, which is harmless if nodes can meet on another interface. The
@@ -105,7 +106,6 @@ defmodule NativeGossip.Doctor.Findings do
 
   # The doctor's probes are newer than the topology's, and a node that isn't heard any more has
   # stopped. So a finding about a connection only stays if its node is heard and wasn't probed.
-  # It also stays for a console, because a node that uses another epmd looks the same.
   defp of_status(facts) do
     unprobed =
       Enum.map(facts.nodes, & &1.name) -- Enum.map(facts.probes, &Atom.to_string(&1.node))
@@ -115,11 +115,19 @@ defmodule NativeGossip.Doctor.Findings do
         false
 
       %{code: code, nodes: nodes} when code in @of_connections ->
-        Enum.any?(unprobed ++ facts.consoles, &(nodes == [&1]))
+        Enum.any?(unprobed, &(nodes == [&1]))
 
       _other ->
         true
     end)
+  end
+
+  # A node that uses another epmd looks like a console, so the reason why it isn't connected is
+  # worth a note.
+  defp of_unconnected_consoles(facts) do
+    for %{code: code, nodes: [name]} = finding <- facts.status.findings,
+        code in @of_connections and name in facts.consoles,
+        do: finding
   end
 
   ## Interfaces

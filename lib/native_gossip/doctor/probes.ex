@@ -65,8 +65,8 @@ defmodule NativeGossip.Doctor.Probes do
   # Such a node may answer over IPv4 too, but its peers dial it over IPv6.
   defp ipv6_name?(peer), do: String.contains?(NodeName.host(peer.name), ":")
 
-  # A name with an IPv6 address must answer over IPv6. If it does, but most nodes use IPv4, the
-  # result for IPv4 shows whether those can reach it.
+  # A name with an IPv6 address must answer over IPv6. If it does, it is judged like the other
+  # names, so it can still get `:family` in a cluster that uses IPv4.
   defp probe_mixed_names(peers, over) do
     over_ipv6 = over.(:inet6)
     likeliest = or_other_family(over_ipv6, :inet6, over)

@@ -42,7 +42,7 @@ defmodule NativeGossip.Doctor.FindingsTest do
       finding = %Finding{code: code, level: :warning, nodes: ["c@host"], seen: "", fix: ""}
 
       assert codes([consoles: ["c@host"]], [finding]) == {[], [code]}
-      assert codes([consoles: ["c@host"], nodes: []], [finding]) == {[code], []}
+      assert codes([consoles: ["c@host"], nodes: []], [finding]) == {[:alone], [code]}
     end
   end
 
