@@ -16,6 +16,10 @@ defmodule NativeGossip.Topology.Dns do
   # `srv_records/1`). A working name server answers within this time.
   @head_start 400
 
+  # One query for each name server, with the timeout of the system's resolver. By default,
+  # `:inet_res` gives up on a query after less than a second, and sends it again.
+  @ask_once [retry: 1, timeout: 5_000]
+
   @type answer :: {:ok, [:inet.ip_address(), ...]} | {:error, term}
 
   @doc """
@@ -37,6 +41,26 @@ defmodule NativeGossip.Topology.Dns do
          targets = targets(name),
          {:error, :nxdomain} <- of_targets(targets, family),
          do: why_unknown(name, targets, family)
+  end
+
+  @doc """
+  Whether a name has addresses or SRV records. This asks the name server directly, which takes no
+  worker of the VM's resolver. It can't replace `seed/2`, because the system may have other
+  sources of names, such as mDNS.
+  """
+  @spec listed?(String.t(), Address.family(), timeout) :: boolean
+  def listed?(name, family, timeout) do
+    types = [if(family == :inet, do: :a, else: :aaaa), :srv]
+    searches = for type <- types, do: fn -> search(name, type) end
+    match?({:ok, _records}, Deadline.first(searches, 0, timeout))
+  end
+
+  # A timeout ends the search, so that a dead name server gets few queries.
+  defp search(name, type) do
+    name
+    |> candidates()
+    |> Stream.map(&ask(&1, type, @ask_once))
+    |> Enum.find(&(match?({:ok, [_ | _]}, &1) or &1 == {:error, :timeout}))
   end
 
   defp why_unknown(name, targets, family) do

@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.Seeds do
   use GenServer
 
   alias NativeGossip.Native
-  alias NativeGossip.Topology.{Deadline, Dns, Entry, Loop, Reporter, SeedList, Throttle}
+  alias NativeGossip.Topology.{Dns, Entry, Loop, Reporter, SeedList, Throttle}
   alias NativeGossip.Util.{Address, Clock}
 
   # A resolver only asks its second name server after 5 s, so this leaves time for that one to
@@ -51,7 +51,7 @@ defmodule NativeGossip.Topology.Seeds do
   # Slower queries go on beside the lookups, and their answers count for the next round.
   defp run_round(state) do
     family = Address.family(state.entry.options.multicast_addr)
-    ask = &Task.async(fn -> {&1, back?(&1, family)} end)
+    ask = &Task.async(fn -> {&1, Dns.listed?(&1, family, @timeout_ms)} end)
     queries = state.list |> SeedList.queued() |> Enum.map(ask) |> Task.yield_many(@answer_ms)
     back = for {_query, {:ok, {name, true}}} <- queries, do: name
 
@@ -68,14 +68,6 @@ defmodule NativeGossip.Topology.Seeds do
     peers = connected_addresses(state.entry)
     state = Enum.reduce(answers, state, &learn(&2, &1, peers))
     {state, SeedList.pause(state.list, peers)}
-  end
-
-  # Asks the name server directly, which takes no worker of the VM's resolver. That can't replace
-  # a lookup, because the system may have other sources of names, such as mDNS.
-  defp back?(name, family) do
-    types = [if(family == :inet, do: :a, else: :aaaa), :srv]
-    queries = for type <- types, do: fn -> :inet_res.getbyname(~c"#{name}", type) end
-    match?({:ok, _records}, Deadline.first(queries, 0, @timeout_ms))
   end
 
   defp learn(state, {name, answer}, peers) do
