@@ -4,7 +4,7 @@ defmodule NativeGossip.Cluster.Discovery.SlowDnsTest do
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan}
   alias NativeGossip.Test.NameServer
-  alias NativeGossip.Topology.Seeds
+  alias NativeGossip.Topology.{Dns, Seeds}
 
   @tag :tmp_dir
   test "a seed that is back in the DNS doesn't wait for its turn", context do
@@ -23,6 +23,10 @@ defmodule NativeGossip.Cluster.Discovery.SlowDnsTest do
     status = Await.until("it is found", fn -> Lan.status(beam) end, found?)
     reasons = for %{facts: %{name: ^before_it, reason: reason}} <- status.findings, do: reason
     assert reasons == [:timeout]
+
+    # By default, Erlang would give up on each query before its answer arrives.
+    NameServer.delay(server, 2_800)
+    assert Beam.call(beam, Dns, :listed?, [last, :inet, :infinity])
   end
 
   # The names that wait for their turn. The process only answers once its round has ended.
