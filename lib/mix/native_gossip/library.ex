@@ -121,8 +121,8 @@ defmodule Mix.NativeGossip.Library do
   end
 
   # The folder for intermediate files. Cargo reads braces in this setting as a template, and they
-  # can't be escaped. But its default is the target folder, so it can stay unset, unless the user
-  # has moved it. A relative path then leaves out the braces.
+  # can't be escaped. So with braces, the setting stays unset, and defaults to the target folder.
+  # If the user has configured another folder, a path relative to this checkout overrides that.
   defp build_folder(target, features, metadata) do
     cond do
       not String.contains?(target, ["{", "}"]) -> target

@@ -54,8 +54,8 @@ defmodule NativeGossip.Diagnosis.Snapshot do
     end
   end
 
-  # A duplicate that has never heard a peer doesn't miss it, so its findings can't tell. A peer
-  # whose goodbye it has heard counts too, because a drained node sends nothing after that.
+  # A duplicate that has never heard a peer has no finding about it, so this reads its peers. A
+  # peer that has said goodbye counts as heard, because a drained node sends nothing after that.
   defp hears_all?(_duplicate, [], _interval_ms), do: true
 
   defp hears_all?(duplicate, names, interval_ms) do

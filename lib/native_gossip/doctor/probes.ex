@@ -62,7 +62,7 @@ defmodule NativeGossip.Doctor.Probes do
     end
   end
 
-  # Such a node may answer over IPv4 too, but its peers dial it over IPv6.
+  # A node that is named by an IPv6 address is dialled over IPv6, even if it answers over IPv4.
   defp ipv6_name?(peer), do: String.contains?(NodeName.host(peer.name), ":")
 
   # A name with an IPv6 address must answer over IPv6. If it does, it is judged like the other

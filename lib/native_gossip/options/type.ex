@@ -57,12 +57,12 @@ defmodule NativeGossip.Options.Type do
   def clean({:list, :secret, _max}, given), do: given
   def clean(:label, text) when is_binary(text), do: String.trim(text)
 
+  def clean({:list, :seed, _max}, {_host, _port} = pair), do: clean(:seed, pair)
+  def clean(:seed, {host, port}), do: {clean(:seed, host), clean(@port, port)}
+
   # For seeds and interfaces, an environment variable that is unset (nil) or empty means the
   # option's default.
   def clean({:list, :seed, _max}, nil), do: []
-
-  def clean({:list, :seed, _max}, {_host, _port} = pair), do: clean(:seed, pair)
-  def clean(:seed, {host, port}), do: {clean(:seed, host), clean(@port, port)}
 
   def clean({:list, :interface, _max}, given) when given != [] do
     with [] <- clean_each(:interface, given), do: nil

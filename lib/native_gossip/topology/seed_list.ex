@@ -85,7 +85,7 @@ defmodule NativeGossip.Topology.SeedList do
     _kind, reason -> {:error, reason}
   end
 
-  @doc "The names that have timed out, if there are several, so that they have to take turns."
+  @doc "The names that wait for their turn. If only one has timed out, it needn't wait."
   @spec queued(t) :: [String.t()]
   def queued(%{timed_out: [_, _ | _] = names}), do: names
   def queued(_list), do: []
