@@ -1,0 +1,104 @@
+defmodule NativeGossip.Project.Package.ReplacingTest do
+  @moduledoc "`bin/package` in a copy of this clone, when `vendor` already has a package."
+  use ExUnit.Case, async: true
+
+  alias NativeGossip.Test.Shell
+
+  @moduletag :slow
+
+  @moduletag :tmp_dir
+
+  @host "x86_64-unknown-linux-gnu"
+  @package "native_gossip/bin/package vendor host"
+
+  setup %{tmp_dir: folder} do
+    sources = Enum.flat_map(Mix.Project.config()[:package][:files], &Path.wildcard/1)
+
+    for source <- ["bin/package" | sources] do
+      copy = Path.join([folder, "native_gossip", source])
+      File.mkdir_p!(Path.dirname(copy))
+      File.cp_r!(source, copy)
+    end
+
+    Shell.run!(folder, "git init -q native_gossip")
+    cargo(folder, builds("old"))
+    Shell.run!(folder, @package)
+    cargo(folder, builds("new"))
+  end
+
+  defp cargo(folder, build) do
+    Shell.stand_in(folder, "cargo", """
+    [ "$1" = -vV ] && echo "host: #{@host}" && exit
+    #{build}
+    """)
+  end
+
+  defp builds(contents, into \\ "target/release") do
+    file = "#{into}/libnative_gossip_nif.so"
+    ~s(mkdir -p #{into}; printf #{contents} >#{file}; echo '"filenames":["/#{file}"]')
+  end
+
+  defp library(folder), do: File.read!("#{folder}/vendor/native_gossip/precompiled/#{@host}")
+
+  test "an older package is replaced, also after a build in it", %{tmp_dir: folder} do
+    Shell.run!(folder, """
+    cd native_gossip
+    touch lib/gone.ex
+    git add lib/gone.ex
+    git -c user.name=test -c user.email=test commit -qm older
+    mv lib/gone.ex ../vendor/native_gossip/lib
+
+    cd ../vendor/native_gossip
+    mkdir _build deps doc target
+    touch _build/file deps/file doc/file target/file mix.lock lib/.DS_Store
+    """)
+
+    Shell.run!(folder, "#{@package}; native_gossip/bin/package fresh host")
+    assert library(folder) == "new"
+    assert Shell.snapshot("#{folder}/vendor") == Shell.snapshot("#{folder}/fresh")
+    assert File.ls!("#{folder}/vendor") == ["native_gossip"]
+  end
+
+  test "a clone stays whole if a package was copied into it", %{tmp_dir: folder} do
+    Shell.run!(folder, "cp -R vendor/native_gossip .")
+    before = Shell.snapshot(folder)
+    assert {printed, 1} = Shell.run(folder, "native_gossip/bin/package . host")
+    assert Shell.snapshot(folder) == before
+    assert printed =~ ".git"
+  end
+
+  test "a package with any other file stays, and the error names it", %{tmp_dir: folder} do
+    for file <- [".git", "my notes", "lib/patch.ex", "precompiled/notes"] do
+      path = "#{folder}/vendor/native_gossip/#{file}"
+      File.write!(path, "mine")
+      assert {printed, 1} = Shell.run(folder, @package)
+      assert printed =~ file
+      assert {File.read!(path), library(folder)} == {"mine", "old"}
+      File.rm!(path)
+    end
+  end
+
+  test "a build that fails or is stopped changes nothing", %{tmp_dir: folder} do
+    for build <- ["exit 1", "kill $SCRIPT"], destination <- ["vendor", "new/vendor"] do
+      cargo(folder, build)
+      before = Shell.snapshot(folder)
+      command = ~s(SCRIPT=$$ TMPDIR="$PWD" exec native_gossip/bin/package #{destination} host)
+      refute match?({_, 0}, Shell.run(folder, command))
+      assert Shell.snapshot(folder) == before
+    end
+  end
+
+  test "the old package returns if the new one can't take its place", %{tmp_dir: folder} do
+    mv = System.find_executable("mv")
+    Shell.stand_in(folder, "mv", ~s([ "${1##*/}" != new ] && #{mv} "$@"))
+    before = Shell.snapshot("#{folder}/vendor")
+    assert {_, 1} = Shell.run(folder, @package)
+    assert Shell.snapshot("#{folder}/vendor") == before
+  end
+
+  test "the library is new if cargo's config names a target", %{tmp_dir: folder} do
+    cargo(folder, builds("new", "target/#{@host}/release"))
+    Shell.run!(folder, @package)
+    assert library(folder) == "new"
+  end
+end
