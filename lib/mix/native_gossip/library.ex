@@ -15,17 +15,25 @@ defmodule Mix.NativeGossip.Library do
   @doc "Returns the contents of the library, or raises with what to install."
   @spec fetch!(quiet: boolean) :: binary
   def fetch!(quiet: quiet?) do
-    case precompiled(System.get_env("NATIVE_GOSSIP_BUILD")) do
+    case precompiled() do
       {:ok, library} -> library
       {:error, why} -> build!(why, quiet?)
     end
   end
 
-  defp precompiled("1"), do: {:error, "NATIVE_GOSSIP_BUILD is set."}
+  defp precompiled do
+    cond do
+      System.get_env("NATIVE_GOSSIP_BUILD") == "1" -> {:error, "NATIVE_GOSSIP_BUILD is set."}
+      checkout?() -> {:error, "#{File.cwd!()} is a checkout of native_gossip, and not a package."}
+      true -> read_precompiled(Target.system())
+    end
+  end
 
-  defp precompiled(_build) do
-    system = Target.system()
+  # A package may have been copied into a checkout, whose Rust code has changed since. `.git`
+  # doesn't tell the two apart, because a package can be a repository too.
+  defp checkout?, do: File.exists?("bin/package")
 
+  defp read_precompiled(system) do
     with target when target != nil <- Target.library(system),
          {:ok, library} <- File.read(Path.join(@folder, target)) do
       {:ok, verify!(library, target)}

@@ -162,6 +162,16 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
       assert Library.fetch!(quiet: true) == "x86_64-unknown-linux-gnu"
     end
 
+    test "may be a git repository, but doesn't count once it is copied into a checkout" do
+      System.put_env("CARGO_BUILD_TARGET", "x86_64-unknown-linux-gnu")
+      File.mkdir!(".git")
+      assert Library.fetch!(quiet: true) == "x86_64-unknown-linux-gnu"
+
+      File.mkdir!("bin")
+      File.touch!("bin/package")
+      assert_raise Mix.Error, ~r/is a checkout.*cargo isn't in PATH/s, &compile/0
+    end
+
     test "adds the flag that musl needs to RUSTFLAGS" do
       artifact = ~s("name":"native_gossip_nif","filenames":["flags.so"])
       File.write!("cargo", "#!/bin/sh\necho \"$RUSTFLAGS\" >flags.so\necho '#{artifact}'\n")
