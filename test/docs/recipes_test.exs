@@ -1,0 +1,132 @@
+defmodule NativeGossip.Docs.RecipesTest do
+  @moduledoc "The manual's commands that write or delete files, run twice and after a failure."
+  use ExUnit.Case, async: true
+
+  alias NativeGossip.Test.{Manual, Requirement, Shell}
+
+  @moduletag :tmp_dir
+
+  @containers "docs/containers.md"
+  @deploying "docs/deploying.md"
+  @encryption "docs/encryption.md"
+
+  for {file, page, title} <- [
+        {"my_app.env", @deploying, "once, for a new cluster"},
+        {"cluster.pem", @encryption, "in a shell"}
+      ] do
+    describe "generating #{file}" do
+      # The openssl of macOS isn't OpenSSL 3.
+      @describetag :linux
+      @describetag skip: Requirement.linux()
+
+      setup %{tmp_dir: folder} do
+        Shell.run!(folder, "git init -q; printf mine >.gitignore; echo mine >authority.key")
+        %{secret: unquote(file), recipe: Manual.block(unquote(page), unquote(title))}
+      end
+
+      test "hides it from git and other users, and spares other files",
+           %{tmp_dir: folder, secret: secret, recipe: recipe} do
+        assert {_, 0} = Shell.run(folder, recipe)
+        assert Shell.run(folder, "git check-ignore mine #{secret}") == {"mine\n#{secret}\n", 0}
+        assert Shell.run!(folder, "stat -c %a #{secret}; cat authority.key") == "600\nmine\n"
+      end
+
+      test "again keeps it, says so, and leaves the shell open",
+           %{tmp_dir: folder, secret: secret, recipe: recipe} do
+        Shell.run!(folder, recipe)
+        before = Shell.snapshot(folder)
+        assert {printed, 0} = Shell.run(folder, recipe <> "false; echo still open")
+        assert Shell.snapshot(folder) == before
+        assert printed =~ ~r/Keeping .*#{secret}\nstill open/
+      end
+
+      test "leaves nothing behind if openssl fails halfway", %{tmp_dir: folder, recipe: recipe} do
+        once = ~s(mkdir "$0.used" && #{System.find_executable("openssl")} "$@")
+        Shell.stand_in(folder, "openssl", once)
+        assert {_, 1} = Shell.run(folder, ~s(export TMPDIR="$PWD"\n) <> recipe)
+        assert Shell.run!(folder, "ls") == "authority.key\n"
+      end
+    end
+  end
+
+  describe "on a host," do
+    @describetag :linux
+    @describetag skip: Requirement.linux()
+
+    setup %{tmp_dir: folder} do
+      Shell.stand_in(folder, "useradd", "")
+      Shell.stand_in(folder, "systemctl", "echo systemctl $*")
+      Shell.run!(folder, "mkdir opt; echo secret >my_app.env; echo key >cluster.pem")
+      :ok
+    end
+
+    test "the env file stays if it can't be installed", %{tmp_dir: folder} do
+      Shell.stand_in(folder, "install", "exit 1")
+      assert_harmless_failure(folder, on_host(@deploying, "once on each host"))
+    end
+
+    test "a second set-up keeps what was added to the env file", %{tmp_dir: folder} do
+      Shell.run!(folder, on_host(@deploying, "once on each host"))
+      Shell.run!(folder, on_host(@encryption, "once on each host"))
+      assert Shell.run!(folder, "ls") == "opt\n"
+
+      File.write!("#{folder}/my_app.env", "another")
+      printed = Shell.run!(folder, on_host(@deploying, "once on each host"))
+      assert File.read!("#{folder}/opt/my_app.env") =~ ~r/secret.*CLUSTER_PEM/s
+      assert printed =~ "Keeping"
+    end
+
+    test "TLS makes no env file that lacks the secret", %{tmp_dir: folder} do
+      assert_harmless_failure(folder, on_host(@encryption, "once on each host"))
+    end
+
+    test "a failed deploy leaves no folder to go back to", %{tmp_dir: folder} do
+      File.write!("#{folder}/my_app.tar.gz", "cut off")
+      assert_harmless_failure(folder, on_host(@deploying, "for each deploy, on each host"))
+    end
+
+    test "going back to a missing release doesn't stop the node", %{tmp_dir: folder} do
+      assert_harmless_failure(folder, on_host(@deploying, "to go back"))
+    end
+  end
+
+  @tag :slow
+  test "the Dockerfile replaces a release that was copied into the image", %{tmp_dir: folder} do
+    [command] = Regex.run(~r/^RUN \K.*mix release.*/m, File.read!(@containers))
+
+    printed =
+      Shell.run!(folder, """
+      unset MIX_BUILD_ROOT
+      export MIX_ENV=prod
+      mix new my_app
+      cd my_app
+      mix release
+      echo 'defmodule Added, do: def(text, do: "the new code")' >lib/added.ex
+      #{command}
+      _build/prod/rel/my_app/bin/my_app eval 'IO.puts(Added.text())'
+      rm -r _build
+      """)
+
+    assert printed =~ "the new code"
+  end
+
+  test "Docker sees neither local builds nor secrets" do
+    ignored = String.split(Manual.block(@containers, ".dockerignore"), "\n")
+    assert ~w(_build deps my_app.env cluster.pem) -- ignored == []
+  end
+
+  defp on_host(page, title) do
+    page
+    |> Manual.block(title)
+    |> String.replace("/opt/my_app", "opt")
+    |> String.replace("-g my_app", "-g $(id -g)")
+  end
+
+  defp assert_harmless_failure(folder, recipe) do
+    before = Shell.snapshot(folder)
+    {printed, status} = Shell.run(folder, recipe)
+    assert Shell.snapshot(folder) == before
+    assert status != 0
+    refute printed =~ "systemctl"
+  end
+end
