@@ -9,8 +9,9 @@ defmodule NativeGossip.Bench.Plots do
   def draw do
     for plot <- "dev/bench/plots/*.gp" |> Path.wildcard() |> Enum.sort() do
       picture = Path.join("docs/performance", Path.basename(plot, ".gp") <> ".svg")
-      arguments = ["-e", "set output '#{picture}'", "dev/bench/plots/style.gpi", plot]
-      {_, 0} = System.cmd("gnuplot", arguments, into: IO.stream(:stdio, :line))
+      # If gnuplot wrote the file itself, a failure would leave it empty.
+      {svg, 0} = System.cmd("gnuplot", ["dev/bench/plots/style.gpi", plot])
+      File.write!(picture, svg)
       IO.puts("drawn: #{picture}")
     end
 
