@@ -2,7 +2,9 @@
 
 use std::{
     env,
-    process::Command,
+    fs::{self, DirBuilder},
+    os::unix::fs::{DirBuilderExt, chown},
+    process::{self, Command},
     thread,
     time::{Duration, Instant},
 };
@@ -18,25 +20,51 @@ fn in_own_namespace(body: fn()) {
         ip("link set lo up");
         return body();
     }
-    let unshare = || {
-        let mut command = Command::new("unshare");
-        command.args(["--map-root-user", "--net"]).env("IN_OWN_NAMESPACE", "true");
-        command
-    };
-    if !unshare().args(["ip", "link"]).output().is_ok_and(|output| output.status.success()) {
+    let Some(mut unshare) = unshare() else {
         let is_required = env::var("FAIL_ON_SKIP").is_ok_and(|value| value == "true");
         assert!(!is_required, "this test needs ip, and the right to make namespaces");
         return;
-    }
+    };
     let (program, test) = (env::current_exe().expect("its path"), thread::current());
-    let output = unshare().arg(program).args(["--exact", test.name().expect("a name")]).output();
-    let printed = String::from_utf8_lossy(&output.expect("it starts").stdout).into_owned();
-    assert!(printed.contains("ok. 1 passed"), "{printed}");
+    unshare.arg(program).args(["--exact", test.name().expect("a name")]);
+    let output = unshare.env("IN_OWN_NAMESPACE", "true").output().expect("it starts");
+    let printed = String::from_utf8_lossy(&output.stdout);
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(printed.contains("ok. 1 passed"), "{unshare:?}: {}\n{printed}{errors}", output.status);
+}
+
+/// A command that runs its arguments in a new network namespace, if this user can make one.
+///
+/// An ordinary user needs a user namespace for that. Root avoids it, because it would lose access
+/// to other users' homes, where this program may be.
+fn unshare() -> Option<Command> {
+    let choices: [&[&str]; 2] = [&["--net"], &["--map-root-user", "--net"]];
+    let flags = choices.into_iter().find(|flags| can_unshare(flags))?;
+    let mut command = Command::new("unshare");
+    command.args(flags);
+    Some(command)
+}
+
+fn can_unshare(flags: &[&str]) -> bool {
+    let output = Command::new("unshare").args(flags).args(["ip", "link"]).output();
+    output.is_ok_and(|output| output.status.success())
 }
 
 fn ip(arguments: &str) {
     let status = Command::new("ip").args(arguments.split(' ')).status();
     assert!(status.expect("ip starts").success(), "ip {arguments}");
+}
+
+#[test]
+fn root_can_enter_a_closed_home_from_its_namespace() {
+    let home = env::temp_dir().join(format!("native_gossip-home-{}", process::id()));
+    DirBuilder::new().mode(0o750).create(&home).expect("a new folder");
+    let is_root = can_unshare(&["--net"]) && chown(&home, Some(1001), Some(1001)).is_ok();
+    let listed = is_root.then(|| unshare().expect("a namespace").arg("ls").arg(&home).status());
+    fs::remove_dir(&home).expect("it is empty");
+    if let Some(status) = listed {
+        assert!(status.expect("it starts").success(), "root can't list {}", home.display());
+    }
 }
 
 /// A loop polls with such slices if it has the last free scheduler.
