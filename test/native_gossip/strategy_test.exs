@@ -6,7 +6,7 @@ defmodule NativeGossip.StrategyTest do
 
   alias NativeGossip.Dev.{Await, FreePort, Inside}
   alias NativeGossip.Strategy
-  alias NativeGossip.Test.{Loopback, ReferencePeer, Topology}
+  alias NativeGossip.Test.{ReferencePeer, Topology}
 
   @ours :"ours@127.0.0.1"
 
@@ -212,14 +212,14 @@ defmodule NativeGossip.StrategyTest do
   end
 
   test "each start says whether heartbeats are sealed, signed or plain", %{port: port} do
-    joined = "joined 233.252.1.32 on #{Loopback.name()} (127.0.0.1), heartbeats "
-
-    for {options, said} <- [
-          {[], joined <> "plain"},
-          {[secret: "s3cret"], joined <> "sealed and signed"},
-          {[secret: "s3cret", seal: false], joined <> "signed"}
+    for {options, form} <- [
+          {[], "plain"},
+          {[secret: "s3cret"], "sealed and signed"},
+          {[secret: "s3cret", seal: false], "signed"}
         ] do
-      start_plain(port, options)
+      # On Windows, Erlang has another name for the interface than the status and the log.
+      [%{name: name}] = NativeGossip.status(start_plain(port, options)).memberships
+      said = "joined 233.252.1.32 on #{name} (127.0.0.1), heartbeats #{form}"
       assert_receive {:line, :info, ^said}
       stop_supervised!(Cluster.Supervisor)
       refute_received {:line, :info, _}

@@ -141,7 +141,12 @@ defmodule NativeGossip.Test.ReferencePeer do
   defp share_port({:unix, _}),
     do: [{:raw, 0xFFFF, 4, <<1::native-32>>}, {:raw, 0xFFFF, 0x200, <<1::native-32>>}]
 
-  defp share_port(_), do: [reuseaddr: true]
+  # From OTP 26, Erlang only sets SO_REUSEADDR on Windows if it is given both options.
+  defp share_port({:win32, _}) do
+    if System.otp_release() >= "26",
+      do: [reuseaddr: true, reuseport: true],
+      else: [reuseaddr: true]
+  end
 
   @impl true
   def handle_call({:heartbeat, name}, _from, state) do

@@ -9,6 +9,10 @@ defmodule NativeGossip.Test.Requirement do
   @spec linux :: String.t() | nil
   def linux, do: unless(File.dir?("/proc/sys/net"), do: "these tests need Linux")
 
+  @doc "A Unix shell, with which the helpers start other VMs."
+  @spec unix :: String.t() | nil
+  def unix, do: unless(match?({:unix, _}, :os.type()), do: "these tests need a Unix shell")
+
   @doc """
   Network namespaces, by actually making one: root in a container may still not be allowed to.
   """

@@ -4,6 +4,8 @@ defmodule NativeGossip.Options.ReleaseTest do
 
   alias NativeGossip.Dev.{Beam, FreePort, Inside, Lan}
 
+  @moduletag skip: NativeGossip.Test.Requirement.unix()
+
   defp boot(command) do
     Beam.start_link(env: [{"RELEASE_NAME", "app"}, {"RELEASE_COMMAND", command}])
   end
