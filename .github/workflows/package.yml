@@ -8,10 +8,25 @@ permissions:
   contents: read
 
 jobs:
+  tag:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v7
+      - name: Check the tag
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          if ! grep -qxF "  @version \"$version\"" mix.exs || ! grep -qxF "version = \"$version\"" Cargo.toml; then
+            echo "::error::The tag $GITHUB_REF_NAME isn't the version in mix.exs and Cargo.toml"
+            exit 1
+          fi
+
   test:
+    needs: tag
     uses: ./.github/workflows/test.yml
 
   build:
+    needs: tag
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:

@@ -23,7 +23,7 @@ defmodule NativeGossip.Test.Deployment do
     run!(folder, "mix new --sup my_app")
     project = Path.join(folder, "my_app")
 
-    dependency = String.replace(Manual.block(@readme, "mix.exs"), "../native_gossip", File.cwd!())
+    dependency = from_checkout(Manual.block(@readme, "mix.exs"))
     insert(project, "mix.exs", "defp deps do\n    [\n", dependency)
     add_child(project, children)
 
@@ -44,6 +44,13 @@ defmodule NativeGossip.Test.Deployment do
     commands = Manual.block(@deploying, "for each deploy, in your project")
     run!(project, String.replace(commands, ~r/.*mix release.*/, ""))
     project
+  end
+
+  @doc "Puts this checkout in place of a dependency's source, which may be a path or Hex."
+  @spec from_checkout(dependency :: String.t()) :: String.t()
+  def from_checkout(dependency) do
+    [name, _source] = String.split(dependency, ",", parts: 2)
+    "#{name}, path: #{inspect(File.cwd!())}}\n"
   end
 
   defp set_up(project, :topology, add_options) do
