@@ -56,6 +56,8 @@ defmodule NativeGossip.Topology.Seeds do
     back = for {_query, {:ok, {name, true}}} <- queries, do: name
 
     list = SeedList.prefer(state.list, &(&1 in back or &1 in state.back_late))
+    # A name that answered late may well time out again, which would end the round.
+    list = %{list | preferred: Enum.sort_by(list.preferred, &(&1 not in back))}
     {state, pause} = look_up(%{state | list: list}, family)
 
     late_answers = for {query, nil} <- queries, do: Task.shutdown(query, :brutal_kill)
