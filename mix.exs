@@ -15,7 +15,7 @@ defmodule NativeGossip.MixProject do
       elixir: "~> 1.14.0 or >= 1.15.1",
       description:
         "Replaces libcluster's gossip strategy: " <>
-          "nodes on a LAN find each other and reconnect at once, " <>
+          "nodes on a LAN find each other, reconnect within seconds, " <>
           "survive bad packets, and say why when they don't meet",
       # Once the .app file is written, Mix takes a dependency for compiled.
       compilers: List.delete(Mix.compilers(), :app) ++ [:native_gossip, :app],
