@@ -50,7 +50,7 @@ defmodule NativeGossip.Project.Package.ReplacingTest do
 
     cd ../vendor/native_gossip
     mkdir _build deps doc target
-    touch _build/file deps/file doc/file target/file mix.lock lib/.DS_Store
+    touch _build/file deps/file doc/index.html target/file mix.lock lib/.DS_Store
     """)
 
     Shell.run!(folder, "#{@package}; native_gossip/bin/package fresh host")
@@ -68,8 +68,9 @@ defmodule NativeGossip.Project.Package.ReplacingTest do
   end
 
   test "a package with any other file stays, and the error names it", %{tmp_dir: folder} do
-    for file <- [".git", "my notes", "lib/patch.ex", "precompiled/notes"] do
+    for file <- [".git", "my notes", "doc/notes.md", "lib/patch.ex", "precompiled/notes"] do
       path = "#{folder}/vendor/native_gossip/#{file}"
+      File.mkdir_p!(Path.dirname(path))
       File.write!(path, "mine")
       assert {printed, 1} = Shell.run(folder, @package)
       assert printed =~ file
