@@ -40,6 +40,13 @@ defmodule NativeGossip.Docs.RecipesTest do
         assert printed =~ ~r/Keeping .*#{secret}\nstill open/
       end
 
+      test "replaces the empty file that a full disk leaves",
+           %{tmp_dir: folder, secret: secret, recipe: recipe} do
+        Shell.run!(folder, "touch #{secret}\n" <> recipe)
+        assert File.read!("#{folder}/#{secret}") != ""
+        assert Shell.run!(folder, "stat -c %a #{secret}") == "600\n"
+      end
+
       test "leaves nothing behind if openssl fails halfway", %{tmp_dir: folder, recipe: recipe} do
         once = ~s(mkdir "$0.used" && #{System.find_executable("openssl")} "$@")
         Shell.stand_in(folder, "openssl", once)
