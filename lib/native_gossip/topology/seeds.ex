@@ -56,7 +56,7 @@ defmodule NativeGossip.Topology.Seeds do
     back = for {_query, {:ok, {name, true}}} <- queries, do: name
 
     list = SeedList.prefer(state.list, &(&1 in back or &1 in state.back_late))
-    # A name that answered late may well time out again, which would end the round.
+    # Prompt answers go first, because a late name may time out again and end the round.
     list = %{list | preferred: Enum.sort_by(list.preferred, &(&1 not in back))}
     {state, pause} = look_up(%{state | list: list}, family)
 
