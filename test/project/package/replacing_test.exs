@@ -2,43 +2,22 @@ defmodule NativeGossip.Project.Package.ReplacingTest do
   @moduledoc "`bin/package` in a copy of this clone, when `vendor` already has a package."
   use ExUnit.Case, async: true
 
-  alias NativeGossip.Test.Shell
+  import NativeGossip.Test.Clone, only: [builds: 1, builds: 2, cargo: 2, library: 1]
+
+  alias NativeGossip.Test.{Clone, Shell}
 
   @moduletag :slow
 
   @moduletag :tmp_dir
 
-  @host "x86_64-unknown-linux-gnu"
   @package "native_gossip/bin/package vendor host"
 
   setup %{tmp_dir: folder} do
-    sources = Enum.flat_map(Mix.Project.config()[:package][:files], &Path.wildcard/1)
-
-    for source <- ["bin/package" | sources] do
-      copy = Path.join([folder, "native_gossip", source])
-      File.mkdir_p!(Path.dirname(copy))
-      File.cp_r!(source, copy)
-    end
-
-    Shell.run!(folder, "git init -q native_gossip")
+    Clone.copy(folder)
     cargo(folder, builds("old"))
     Shell.run!(folder, @package)
     cargo(folder, builds("new"))
   end
-
-  defp cargo(folder, build) do
-    Shell.stand_in(folder, "cargo", """
-    [ "$1" = -vV ] && echo "host: #{@host}" && exit
-    #{build}
-    """)
-  end
-
-  defp builds(contents, into \\ "target/release") do
-    file = "#{into}/libnative_gossip_nif.so"
-    ~s(mkdir -p #{into}; printf #{contents} >#{file}; echo '"filenames":["/#{file}"]')
-  end
-
-  defp library(folder), do: File.read!("#{folder}/vendor/native_gossip/precompiled/#{@host}")
 
   test "an older package is replaced, also after a build in it", %{tmp_dir: folder} do
     Shell.run!(folder, """
@@ -98,7 +77,7 @@ defmodule NativeGossip.Project.Package.ReplacingTest do
   end
 
   test "the library is new if cargo's config names a target", %{tmp_dir: folder} do
-    cargo(folder, builds("new", "target/#{@host}/release"))
+    cargo(folder, builds("new", "target/#{Clone.host()}/release"))
     Shell.run!(folder, @package)
     assert library(folder) == "new"
   end
