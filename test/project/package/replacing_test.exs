@@ -30,6 +30,10 @@ defmodule NativeGossip.Project.Package.ReplacingTest do
     cd ../vendor/native_gossip
     mkdir _build deps doc target
     touch _build/file deps/file doc/index.html target/file mix.lock lib/.DS_Store
+    for server in .elixir_ls .expert .lexical .elixir-tools; do
+      mkdir $server
+      touch $server/.gitignore
+    done
     """)
 
     Shell.run!(folder, "#{@package}; native_gossip/bin/package fresh host")
