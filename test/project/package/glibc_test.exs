@@ -1,0 +1,114 @@
+defmodule NativeGossip.Project.Package.GlibcTest do
+  @moduledoc """
+  Which build `bin/package` chooses for this machine's own target. All tools are stand-ins. A
+  library's contents are `native` if cargo has built it, and the target if zig has.
+  """
+  use ExUnit.Case, async: true
+
+  alias NativeGossip.Test.{Clone, Shell}
+
+  @moduletag :slow
+
+  @moduletag :tmp_dir
+
+  @host Clone.host()
+
+  @tools %{
+    "setup" => "",
+    "rustup" => "",
+    "python3" => ~S(if [ "$2" = venv ]; then mkdir -p "$3/bin"; cp "${0%/*}/pip" "$3/bin"; fi),
+    "pip" => "",
+    "mix" => ~S([ "$1" != hex.info ])
+  }
+
+  setup %{tmp_dir: folder} do
+    Clone.copy(folder)
+    stand_ins(folder, %{})
+    Shell.run!(folder, ~S|ln -s "$(command -v setup)" native_gossip/bin/setup|)
+    cargo(folder, Clone.builds("$target", "target/package/#{@host}/release"))
+  end
+
+  defp stand_ins(folder, changes) do
+    File.rm_rf!("#{folder}/native_gossip/target/package-tools")
+    for {tool, script} <- Map.merge(@tools, changes), do: Shell.stand_in(folder, tool, script)
+  end
+
+  defp cargo(folder, zigbuild, host \\ @host) do
+    # The target is the last argument.
+    script = """
+    for target; do :; done
+    if [ "$1" = zigbuild ]; then #{zigbuild}; else #{Clone.builds("native")}; fi
+    """
+
+    Clone.cargo(folder, script, host)
+  end
+
+  defp package(folder, targets, variables \\ "") do
+    Shell.run(folder, "#{variables} SCRIPT=$$ exec native_gossip/bin/package vendor #{targets}")
+  end
+
+  test "a glibc target that is named is built for 2.17", %{tmp_dir: folder} do
+    for targets <- [@host, "host #{@host}"] do
+      assert {printed, 0} = package(folder, targets)
+      assert Clone.library(folder) == "#{@host}.2.17"
+      refute printed =~ "warning"
+    end
+  end
+
+  test "`host`, and the own target without glibc, are built by cargo", %{tmp_dir: folder} do
+    musl = "x86_64-unknown-linux-musl"
+    mac = "aarch64-apple-darwin"
+
+    for {host, target} <- [{@host, "host"}, {musl, musl}, {mac, mac}] do
+      cargo(folder, "exit 1", host)
+      assert {printed, 0} = package(folder, target)
+      assert Clone.library(folder, host) == "native"
+      refute printed =~ "warning"
+    end
+  end
+
+  test "without one of the tools, cargo builds it, and a warning says why", %{tmp_dir: folder} do
+    for tool <- Map.keys(@tools) do
+      stand_ins(folder, %{tool => "exit 1"})
+      assert {printed, 0} = package(folder, @host)
+      assert Clone.library(folder) == "native"
+      assert printed =~ ~r/warning: .*this machine's glibc.*#{tool}/s
+    end
+  end
+
+  test "any other target fails without the tools", %{tmp_dir: folder} do
+    stand_ins(folder, %{"pip" => "exit 1"})
+    assert {_, 1} = package(folder, "#{@host} aarch64-unknown-linux-gnu")
+    refute File.exists?("#{folder}/vendor")
+  end
+
+  test "the library is tried as it is, whatever the user builds for", %{tmp_dir: folder} do
+    stand_ins(folder, %{"mix" => @tools["mix"] <> " && ! env | grep =elsewhere"})
+    names = ~w(CARGO_BUILD_TARGET TARGET_OS TARGET_ABI NATIVE_GOSSIP_BUILD)
+    assert {_, 0} = package(folder, @host, Enum.map_join(names, " ", &"#{&1}=elsewhere"))
+    assert Clone.library(folder) == "#{@host}.2.17"
+  end
+
+  describe "the old package stays" do
+    setup %{tmp_dir: folder} do
+      {_, 0} = package(folder, @host)
+      :ok
+    end
+
+    test "if zig's build fails", %{tmp_dir: folder} do
+      cargo(folder, "exit 1")
+      assert_harmless_failure(folder)
+    end
+
+    test "if the new library can't be used", %{tmp_dir: folder} do
+      stand_ins(folder, %{"mix" => ~S([ "$1" != run ])})
+      assert_harmless_failure(folder)
+    end
+  end
+
+  defp assert_harmless_failure(folder) do
+    before = Shell.snapshot("#{folder}/vendor")
+    assert {_, 1} = package(folder, @host)
+    assert Shell.snapshot("#{folder}/vendor") == before
+  end
+end
