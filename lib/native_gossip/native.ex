@@ -188,17 +188,27 @@ defmodule NativeGossip.Native do
         nil
 
       text ->
-        "the Rust library of native_gossip is missing or can't be loaded (#{text}). #{advice()}"
+        "the Rust library of native_gossip is missing or can't be loaded (#{text}). " <>
+          advice(to_string(text))
     end
   end
 
-  defp advice do
-    # An escript's modules are in an archive, so their path leads through a file.
-    if File.stat(:code.which(__MODULE__)) == {:error, :enotdir} do
-      "An escript can't load a NIF, so build a release instead"
-    else
-      "#{systems()}Run `mix deps.clean native_gossip --build`, then build again, either on " <>
-        "the system that runs it or with CARGO_BUILD_TARGET"
+  defp advice(error) do
+    cond do
+      # An escript's modules are in an archive, so their path leads through a file.
+      File.stat(:code.which(__MODULE__)) == {:error, :enotdir} ->
+        "An escript can't load a NIF, so build a release instead"
+
+      error =~ ~r/GLIBC_\S+ not found/ ->
+        "It needs a newer glibc than this system has. To build it for glibc 2.17, run " <>
+          "`../native_gossip/bin/package vendor x86_64-unknown-linux-gnu` in your project, " <>
+          "with your clone's path and this system's Rust target, and check that it doesn't " <>
+          "warn about glibc. Then depend on `path: \"vendor/native_gossip\"`, and build " <>
+          "again without NATIVE_GOSSIP_BUILD"
+
+      true ->
+        "#{systems()}Run `mix deps.clean native_gossip --build`, then build again, either on " <>
+          "the system that runs it or with CARGO_BUILD_TARGET"
     end
   end
 

@@ -46,6 +46,20 @@ defmodule NativeGossip.Test.Requirement do
     unmet("forgetting a membership needs a bridge that tells its groups", ~w(ip bridge), command)
   end
 
+  @doc "Permission to run a command as another user."
+  @spec other_user :: String.t() | nil
+  def other_user do
+    command = ~w(setpriv --reuid 1 --regid 1 --clear-groups true)
+    unmet("acting as another user needs Linux and root", ["setpriv"], command)
+  end
+
+  @doc "An Erlang that uses glibc."
+  @spec glibc :: String.t() | nil
+  def glibc do
+    unless "#{:erlang.system_info(:system_architecture)}" =~ "linux-gnu",
+      do: "this test needs glibc"
+  end
+
   @doc "A kernel that can cap the pause between TCP's retransmissions."
   @spec retry_cap :: String.t() | nil
   def retry_cap do

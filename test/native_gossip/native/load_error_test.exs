@@ -2,27 +2,42 @@ defmodule NativeGossip.Native.LoadErrorTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.Dev.{Beam, FreePort, Inside}
-  alias NativeGossip.Test.Topology
+  alias NativeGossip.Test.{Requirement, Topology}
 
-  @tag :tmp_dir
-  @tag :slow
-  test "a library that is missing or damaged is named at the start", %{tmp_dir: folder} do
+  @moduletag :tmp_dir
+  @moduletag :slow
+
+  @library "priv/native/native_gossip_nif.so"
+
+  setup %{tmp_dir: folder} do
     application = Path.join(folder, "native_gossip")
     File.mkdir_p!("#{application}/priv/native")
     File.cp_r!(Application.app_dir(:native_gossip, "ebin"), "#{application}/ebin")
 
     File.write!("#{application}/priv/native/built_for", "mips")
+    %{application: application}
+  end
 
+  test "a missing or damaged library is named at the start", %{application: application} do
     for contents <- [nil, "no library"] do
-      if contents, do: File.write!("#{application}/priv/native/native_gossip_nif.so", contents)
-      beam = Beam.start_link(applications: [:libcluster])
-      true = Beam.call(beam, :code, :replace_path, [:native_gossip, ~c"#{application}/ebin"])
-
+      if contents, do: File.write!("#{application}/#{@library}", contents)
       message = ~r/can't be loaded .*native_gossip_nif.* for mips, and this is .*mix deps.clean/
-
-      assert_raise RuntimeError, message, fn ->
-        Beam.call(beam, Inside, :start_cluster, [[lan: Topology.spec(FreePort.udp())]])
-      end
+      assert_raise RuntimeError, message, fn -> start(application) end
     end
+  end
+
+  @tag skip: Requirement.glibc()
+  test "if glibc is too old, the advice is to name a target", %{application: application} do
+    library = File.read!(Application.app_dir(:native_gossip, @library))
+    File.write!("#{application}/#{@library}", String.replace(library, "GLIBC_2.", "GLIBC_9."))
+
+    message = ~r"GLIBC_9.* not found.*newer glibc.*bin/package vendor .*-unknown-linux-gnu"
+    assert_raise RuntimeError, message, fn -> start(application) end
+  end
+
+  defp start(application) do
+    beam = Beam.start_link(applications: [:libcluster])
+    true = Beam.call(beam, :code, :replace_path, [:native_gossip, ~c"#{application}/ebin"])
+    Beam.call(beam, Inside, :start_cluster, [[lan: Topology.spec(FreePort.udp())]])
   end
 end
