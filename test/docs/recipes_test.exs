@@ -10,6 +10,10 @@ defmodule NativeGossip.Docs.RecipesTest do
   @deploying "docs/deploying.md"
   @encryption "docs/encryption.md"
 
+  # The ids of two users, and of their groups.
+  @service "1"
+  @stranger "2"
+
   for {file, page, title} <- [
         {"my_app.env", @deploying, "once, for a new cluster"},
         {"cluster.pem", @encryption, "in a shell"}
@@ -63,7 +67,7 @@ defmodule NativeGossip.Docs.RecipesTest do
     setup %{tmp_dir: folder} do
       Shell.stand_in(folder, "useradd", "")
       Shell.stand_in(folder, "systemctl", "echo systemctl $*")
-      Shell.run!(folder, "mkdir opt; echo secret >my_app.env; echo key >cluster.pem")
+      Shell.run!(folder, "mkdir opt; echo secret=1 >my_app.env; echo key >cluster.pem")
       :ok
     end
 
@@ -87,9 +91,46 @@ defmodule NativeGossip.Docs.RecipesTest do
       assert_harmless_failure(folder, on_host(@encryption, "once on each host"))
     end
 
+    test "replacing the key installs it, and starts the nodes again", %{tmp_dir: folder} do
+      [steps] = Regex.run(~r/To replace the\sfile.*?\n\n/s, File.read!(@encryption))
+      assert steps =~ ~r/stop.*block.*again.*`systemctl start my_app`/s
+
+      block = on_host(@encryption, "once on each host")
+      Shell.run!(folder, on_host(@deploying, "once on each host") <> block)
+      Shell.run!(folder, "echo new key >cluster.pem\n" <> block)
+      assert Shell.run!(folder, ~S(. opt/my_app.env; cat "$CLUSTER_PEM")) == "new key\n"
+    end
+
     test "a failed deploy leaves no folder to go back to", %{tmp_dir: folder} do
       File.write!("#{folder}/my_app.tar.gz", "cut off")
       assert_harmless_failure(folder, on_host(@deploying, "for each deploy, on each host"))
+    end
+
+    for builder <- ~w(000 022 027 077), host <- ~w(000 077) do
+      @tag skip: Requirement.other_user(), builder: builder, host: host
+      test "with umask #{host}, the service can run a release of umask #{builder}, not change it",
+           %{tmp_dir: folder, builder: builder, host: host} do
+        archive(folder, builder)
+        Shell.run!(folder, "chmod 755 .; rmdir opt")
+
+        for title <- ["once on each host", "for each deploy, on each host"],
+            do: Shell.run!(folder, "umask #{host}\n" <> on_host(@deploying, title, @service))
+
+        assert as(@service, folder, "opt/2*/bin/my_app") == {"config\n", 0}
+        assert as(@service, folder, "find opt -writable") == {"", 0}
+        assert Shell.run!(folder, "find opt/2* -perm -o=w") == ""
+
+        {_, status} = as(@stranger, folder, "cat opt/2*/sys.config")
+        assert status == if(builder in ~w(027 077), do: 1, else: 0)
+      end
+    end
+
+    for program <- ~w(chgrp chmod) do
+      test "a deploy doesn't stop the node if #{program} fails", %{tmp_dir: folder} do
+        archive(folder, "027")
+        Shell.stand_in(folder, unquote(program), "exit 1")
+        assert_harmless_failure(folder, on_host(@deploying, "for each deploy, on each host"))
+      end
     end
 
     test "going back to a missing release doesn't stop the node", %{tmp_dir: folder} do
@@ -122,12 +163,27 @@ defmodule NativeGossip.Docs.RecipesTest do
     assert ~w(_build deps my_app.env cluster.pem) -- ignored == []
   end
 
-  defp on_host(page, title) do
+  defp on_host(page, title, group \\ "$(id -g)") do
     page
     |> Manual.block(title)
     |> String.replace("/opt/my_app", "opt")
-    |> String.replace("-g my_app", "-g $(id -g)")
+    |> String.replace(~r/(-g|chgrp -R) \Kmy_app/, group)
   end
+
+  # Packs a release whose script prints its config.
+  defp archive(folder, umask) do
+    Shell.run!(folder, """
+    umask #{umask}
+    mkdir -p release/bin
+    echo config >release/sys.config
+    echo 'cat "${0%/*}/../sys.config"' >release/bin/my_app
+    chmod +x release/bin/my_app
+    tar -czf my_app.tar.gz -C release .
+    """)
+  end
+
+  defp as(id, folder, command),
+    do: Shell.run(folder, "setpriv --reuid #{id} --regid #{id} --clear-groups env #{command}")
 
   defp assert_harmless_failure(folder, recipe) do
     before = Shell.snapshot(folder)

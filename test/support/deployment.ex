@@ -120,10 +120,12 @@ defmodule NativeGossip.Test.Deployment do
   """
   @spec deploy(server, time :: String.t()) :: :restart | :failed
   def deploy(server, time) do
-    switch(
-      server,
-      "date() { echo #{time}; }\n" <> Manual.block(@deploying, "for each deploy, on each host")
-    )
+    commands =
+      @deploying
+      |> Manual.block("for each deploy, on each host")
+      |> String.replace("chgrp -R my_app", "chgrp -R $(id -g)")
+
+    switch(server, "date() { echo #{time}; }\n" <> commands)
   end
 
   @doc "Goes back to the first deploy, with the result of `deploy/2`."
