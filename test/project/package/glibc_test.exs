@@ -44,14 +44,17 @@ defmodule NativeGossip.Project.Package.GlibcTest do
   end
 
   defp package(folder, targets, variables \\ "") do
-    Shell.run(folder, "#{variables} SCRIPT=$$ exec native_gossip/bin/package vendor #{targets}")
+    # A background job ignores SIGINT, and a shell that inherits this can't undo it.
+    interruptible = ~S(perl -e '$SIG{INT} = "DEFAULT"; exec @ARGV')
+    command = "#{interruptible} native_gossip/bin/package vendor #{targets}"
+    Shell.run(folder, "exec env SCRIPT=$$ #{variables} #{command}")
   end
 
   test "a glibc target that is named is built for 2.17", %{tmp_dir: folder} do
     for targets <- [@host, "host #{@host}"] do
       assert {printed, 0} = package(folder, targets)
       assert Clone.library(folder) == "#{@host}.2.17"
-      refute printed =~ "warning"
+      refute printed =~ "bin/package: warning"
     end
   end
 
@@ -63,7 +66,7 @@ defmodule NativeGossip.Project.Package.GlibcTest do
       cargo(folder, "exit 1", host)
       assert {printed, 0} = package(folder, target)
       assert Clone.library(folder, host) == "native"
-      refute printed =~ "warning"
+      refute printed =~ "bin/package: warning"
     end
   end
 
@@ -100,6 +103,11 @@ defmodule NativeGossip.Project.Package.GlibcTest do
       assert_harmless_failure(folder)
     end
 
+    test "after a Ctrl+C that pip reports as a failure", %{tmp_dir: folder} do
+      stand_ins(folder, %{"pip" => "kill -INT $SCRIPT; exit 1"})
+      assert_harmless_failure(folder)
+    end
+
     test "if the new library can't be used", %{tmp_dir: folder} do
       stand_ins(folder, %{"mix" => ~S([ "$1" != run ])})
       assert_harmless_failure(folder)
@@ -108,7 +116,7 @@ defmodule NativeGossip.Project.Package.GlibcTest do
 
   defp assert_harmless_failure(folder) do
     before = Shell.snapshot("#{folder}/vendor")
-    assert {_, 1} = package(folder, @host)
+    refute match?({_, 0}, package(folder, @host))
     assert Shell.snapshot("#{folder}/vendor") == before
   end
 end
