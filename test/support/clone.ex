@@ -10,11 +10,11 @@ defmodule NativeGossip.Test.Clone do
   def copy(folder) do
     sources = Enum.flat_map(Mix.Project.config()[:package][:files], &Path.wildcard/1)
 
-    for source <- ["bin/package" | sources] do
+    Enum.each(["bin/package" | sources], fn source ->
       copy = Path.join([folder, "native_gossip", source])
       File.mkdir_p!(Path.dirname(copy))
       File.cp_r!(source, copy)
-    end
+    end)
 
     _ = Shell.run!(folder, "git init -q native_gossip")
     :ok

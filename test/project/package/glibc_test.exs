@@ -12,6 +12,7 @@ defmodule NativeGossip.Project.Package.GlibcTest do
   @moduletag :tmp_dir
 
   @host Clone.host()
+  @zigbuild Clone.builds("$target", "target/package/#{@host}/release")
 
   @tools %{
     "setup" => "",
@@ -25,11 +26,10 @@ defmodule NativeGossip.Project.Package.GlibcTest do
     Clone.copy(folder)
     stand_ins(folder, %{})
     Shell.run!(folder, ~S|ln -s "$(command -v setup)" native_gossip/bin/setup|)
-    cargo(folder, Clone.builds("$target", "target/package/#{@host}/release"))
+    cargo(folder, @zigbuild)
   end
 
   defp stand_ins(folder, changes) do
-    File.rm_rf!("#{folder}/native_gossip/target/package-tools")
     for {tool, script} <- Map.merge(@tools, changes), do: Shell.stand_in(folder, tool, script)
   end
 
@@ -81,7 +81,8 @@ defmodule NativeGossip.Project.Package.GlibcTest do
 
   test "any other target fails without the tools", %{tmp_dir: folder} do
     stand_ins(folder, %{"pip" => "exit 1"})
-    assert {_, 1} = package(folder, "#{@host} aarch64-unknown-linux-gnu")
+    assert {printed, 1} = package(folder, "#{@host} aarch64-unknown-linux-gnu")
+    assert printed =~ "pip can't"
     refute File.exists?("#{folder}/vendor")
   end
 
@@ -89,6 +90,27 @@ defmodule NativeGossip.Project.Package.GlibcTest do
     stand_ins(folder, %{"mix" => @tools["mix"] <> " && ! env | grep =elsewhere"})
     names = ~w(CARGO_BUILD_TARGET TARGET_OS TARGET_ABI NATIVE_GOSSIP_BUILD)
     assert {_, 0} = package(folder, @host, Enum.map_join(names, " ", &"#{&1}=elsewhere"))
+    assert Clone.library(folder) == "#{@host}.2.17"
+  end
+
+  test "tools that no longer run, as in a moved clone, are replaced", %{tmp_dir: folder} do
+    assert {_, 0} = package(folder, @host)
+
+    Shell.run!(folder, """
+    cd native_gossip/target/package-tools/bin
+    echo '#!/moved/python3' >pip
+    cp pip cargo-zigbuild
+    """)
+
+    assert {_, 0} = package(folder, @host)
+    assert Clone.library(folder) == "#{@host}.2.17"
+  end
+
+  test "it needs neither a home nor to run code in TMPDIR", %{tmp_dir: folder} do
+    in_target = &~s(echo "$#{&1}" | grep -q native_gossip/target/ || exit; )
+    stand_ins(folder, %{"mix" => in_target.("MIX_BUILD_PATH") <> @tools["mix"]})
+    cargo(folder, in_target.("XDG_CACHE_HOME") <> @zigbuild)
+    assert {_, 0} = package(folder, @host, "HOME=missing")
     assert Clone.library(folder) == "#{@host}.2.17"
   end
 
