@@ -93,17 +93,24 @@ defmodule NativeGossip.Project.Package.GlibcTest do
     assert Clone.library(folder) == "#{@host}.2.17"
   end
 
-  test "tools that no longer run, as in a moved clone, are replaced", %{tmp_dir: folder} do
+  test "the tools are kept until they no longer run, as in a moved clone", %{tmp_dir: folder} do
+    tools = "native_gossip/target/package-tools/bin"
+    stand_ins(folder, %{"python3" => @tools["python3"] <> "; echo $2"})
     assert {_, 0} = package(folder, @host)
+    Shell.run!(folder, "cp #{tools}/pip #{tools}/cargo-zigbuild")
+    assert {printed, 0} = package(folder, @host)
+    refute printed =~ "venv"
 
-    Shell.run!(folder, """
-    cd native_gossip/target/package-tools/bin
-    echo '#!/moved/python3' >pip
-    cp pip cargo-zigbuild
-    """)
-
+    File.write!("#{folder}/#{tools}/pip", "#!/moved/python3\n")
     assert {_, 0} = package(folder, @host)
     assert Clone.library(folder) == "#{@host}.2.17"
+  end
+
+  test "Hex's tarball doesn't depend on the user's libcluster", %{tmp_dir: folder} do
+    mix = ~S(if [ "$1" = hex.build ]; then echo "${LIBCLUSTER_PATH:-Hex}" >package.tar; fi)
+    stand_ins(folder, %{"mix" => mix})
+    assert {_, 0} = package(folder, @host, "LIBCLUSTER_PATH=mine")
+    assert File.read!("#{folder}/vendor/package.tar") == "Hex\n"
   end
 
   test "it needs neither a home nor to run code in TMPDIR", %{tmp_dir: folder} do
