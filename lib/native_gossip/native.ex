@@ -202,7 +202,7 @@ defmodule NativeGossip.Native do
       error =~ ~r/GLIBC_\S+ not found/ ->
         "It needs a newer glibc than this system has. To build it for glibc 2.17, run " <>
           "`../native_gossip/bin/package vendor x86_64-unknown-linux-gnu` in your project " <>
-          "(adjust the clone's path and the processor), and check that it doesn't warn " <>
+          "(adjust the clone's path and the target), and check that it doesn't warn " <>
           "about glibc. Then depend on `path: \"vendor/native_gossip\"`, and build again " <>
           "without NATIVE_GOSSIP_BUILD"
 
