@@ -14,6 +14,9 @@ defmodule NativeGossip.Project.Package.GlibcTest do
   @host Clone.host()
   @zigbuild Clone.builds("$target", "target/package/#{@host}/release")
 
+  # A background job ignores SIGINT, and a shell that inherits this can't undo it.
+  @interruptible ~S(perl -e '$SIG{INT} = "DEFAULT"; exec @ARGV')
+
   @tools %{
     "setup" => "",
     "rustup" => "",
@@ -44,9 +47,7 @@ defmodule NativeGossip.Project.Package.GlibcTest do
   end
 
   defp package(folder, targets, variables \\ "") do
-    # A background job ignores SIGINT, and a shell that inherits this can't undo it.
-    interruptible = ~S(perl -e '$SIG{INT} = "DEFAULT"; exec @ARGV')
-    command = "#{interruptible} native_gossip/bin/package vendor #{targets}"
+    command = "#{@interruptible} native_gossip/bin/package vendor #{targets}"
     Shell.run(folder, "exec env SCRIPT=$$ #{variables} #{command}")
   end
 
@@ -93,6 +94,13 @@ defmodule NativeGossip.Project.Package.GlibcTest do
     assert Clone.library(folder) == "#{@host}.2.17"
   end
 
+  test "the user's linker doesn't replace zig", %{tmp_dir: folder} do
+    linker = "CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_LINKER"
+    cargo(folder, "printenv #{linker} && exit 1; " <> @zigbuild)
+    assert {_, 0} = package(folder, @host, "#{linker}=gcc")
+    assert Clone.library(folder) == "#{@host}.2.17"
+  end
+
   test "the tools are kept until they no longer run, as in a moved clone", %{tmp_dir: folder} do
     tools = "native_gossip/target/package-tools/bin"
     stand_ins(folder, %{"python3" => @tools["python3"] <> "; echo $2"})
@@ -113,12 +121,29 @@ defmodule NativeGossip.Project.Package.GlibcTest do
     assert File.read!("#{folder}/vendor/package.tar") == "Hex\n"
   end
 
-  test "it needs neither a home nor to run code in TMPDIR", %{tmp_dir: folder} do
+  test "it looks for Hex outside any project, which Mix would compile", %{tmp_dir: folder} do
+    mix = ~s(if [ "$1" = hex.info ]; then ls >"$LISTING"; exit 1; fi)
+    stand_ins(folder, %{"mix" => mix})
+    assert {_, 0} = package(folder, @host, ~S(LISTING="$PWD/listing"))
+    refute File.read!("#{folder}/listing") =~ "mix.exs"
+  end
+
+  test "it needs neither the user's cache nor to run code in TMPDIR", %{tmp_dir: folder} do
     in_target = &~s(echo "$#{&1}" | grep -q native_gossip/target/ || exit; )
     stand_ins(folder, %{"mix" => in_target.("MIX_BUILD_PATH") <> @tools["mix"]})
     cargo(folder, in_target.("XDG_CACHE_HOME") <> @zigbuild)
-    assert {_, 0} = package(folder, @host, "HOME=missing")
-    assert Clone.library(folder) == "#{@host}.2.17"
+
+    for home <- ["missing", "."] do
+      assert {_, 0} = package(folder, @host, "HOME=#{home}")
+      assert Clone.library(folder) == "#{@host}.2.17"
+    end
+  end
+
+  test "a Ctrl+C also stops a script that calls it", %{tmp_dir: folder} do
+    # Like a terminal, this signals both scripts.
+    stand_ins(folder, %{"pip" => "echo Ctrl+C; kill -INT $CALLER $PPID; exit 1"})
+    caller = "CALLER=$$ native_gossip/bin/package vendor #{@host}; echo next step"
+    assert Shell.run(folder, "exec #{@interruptible} bash -c '#{caller}'") == {"Ctrl+C\n", 130}
   end
 
   describe "the old package stays" do
