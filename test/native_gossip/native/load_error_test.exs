@@ -35,8 +35,30 @@ defmodule NativeGossip.Native.LoadErrorTest do
     assert_raise RuntimeError, message, fn -> start(application) end
   end
 
-  defp start(application) do
-    beam = Beam.start_link(applications: [:libcluster])
+  @tag skip: Requirement.glibc() || Requirement.netns()
+  test "on a mount with noexec, the advice is to move", %{application: application} do
+    File.cp!(Application.app_dir(:native_gossip, @library), "#{application}/#{@library}")
+    script = ~S(mount --bind "$0" "$0" && mount -o remount,bind,noexec "$0" && exec "$@")
+    enter = [System.find_executable("unshare"), "--mount", "sh", "-c", script, application]
+
+    assert_raise RuntimeError, ~r/mounted with noexec.* move the build/, fn ->
+      start(application, enter: enter)
+    end
+  end
+
+  test "a module that a debugger has replaced is named", %{application: application} do
+    # As under a debugger, the module's code runs, but its `@on_load` doesn't.
+    file = ~c"#{application}/ebin/#{NativeGossip.Native}.beam"
+    {:ok, {_, abstract_code: {_, forms}}} = :beam_lib.chunks(file, [:abstract_code])
+    {:ok, _, code} = :compile.forms(List.keydelete(forms, :on_load, 2))
+    File.write!(file, code)
+
+    message = ~r/topology :lan can't start: NativeGossip.Native .*debugger.*exclude/
+    assert_raise RuntimeError, message, fn -> start(application) end
+  end
+
+  defp start(application, options \\ []) do
+    beam = Beam.start_link([applications: [:libcluster]] ++ options)
     true = Beam.call(beam, :code, :replace_path, [:native_gossip, ~c"#{application}/ebin"])
     Beam.call(beam, Inside, :start_cluster, [[lan: Topology.spec(FreePort.udp())]])
   end
