@@ -158,6 +158,12 @@ defmodule NativeGossip.Docs.RecipesTest do
     assert printed =~ "the new code"
   end
 
+  @tag :slow
+  test "the command for the version of ssl needs no project", %{tmp_dir: folder} do
+    [command] = Regex.run(~r/`\Kelixir -e [^`]+/, File.read!(@encryption))
+    assert Shell.run!(folder, command) =~ ~r/^\d+(\.\d+)+$/m
+  end
+
   test "Docker sees neither local builds nor secrets" do
     ignored = String.split(Manual.block(@containers, ".dockerignore"), "\n")
     assert ~w(_build deps my_app.env cluster.pem) -- ignored == []

@@ -30,8 +30,9 @@ defmodule NativeGossip.Test.Release do
 
   @doc """
   Makes the release of this name in `folder`; returns it. `neighbour` has Erlang in it, and `bare`
-  has not. Its templates and overlays are those in `rel` in that folder, if there are any.
-  `project` is the folder of another project, whose only release is `my_app`.
+  has not. `rebooting` writes its config when it boots. A release's templates and overlays are
+  those in `rel` in that folder, if there are any. `project` is the folder of another project,
+  whose only release is `my_app`.
   """
   @spec make(Path.t(), String.t(), Path.t()) :: Path.t()
   def make(folder, name \\ "neighbour", project \\ @project) do

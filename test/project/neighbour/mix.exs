@@ -8,7 +8,8 @@ defmodule Neighbour.MixProject do
       elixir: "~> 1.14",
       releases: [
         neighbour: [rel_templates_path: System.get_env("REL", "rel")],
-        bare: [include_erts: false]
+        bare: [include_erts: false],
+        rebooting: [include_erts: false, reboot_system_after_config: true]
       ],
       deps: [native_gossip: [path: "../../.."]]
     ]

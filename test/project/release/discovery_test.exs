@@ -39,14 +39,18 @@ defmodule NativeGossip.Project.Release.DiscoveryTest do
   end
 
   @tag skip: Requirement.netns()
-  test "a read-only release works", context do
+  test "a read-only release works, and with RELEASE_TMP even if it writes at boot", context do
+    rebooting = Release.make(context.folder, "rebooting")
     temporary = Path.join(context.folder, "temporary")
-    options = [start: &Release.start_read_only/2, environment: [{"RELEASE_TMP", temporary}]]
+    read_only = [start: &Release.start_read_only/2]
+    with_tmp = read_only ++ [environment: [{"RELEASE_TMP", temporary}]]
 
     await_met([
-      start(context, context.release, "one@127.0.0.1", options),
-      start(context, context.release, "two@127.0.0.1")
+      start(context, context.release, "one@127.0.0.1", read_only),
+      start(context, rebooting, "two@127.0.0.1", with_tmp)
     ])
+
+    assert [_config] = File.ls!(temporary)
   end
 
   defp start(%{epmd: epmd, gossip_port: gossip_port}, release, name, options \\ []) do

@@ -111,6 +111,21 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     await_rpc(context, host, context.pem, "inspect(:init.get_status())", "{:started, :started}")
   end
 
+  # What the manual's command says about TLS.
+  defp transport(context, host) do
+    script = String.replace(Manual.block(@page, "on each host"), "bin/my_app", ~S("$0"))
+    command = open(host, context.pem, ["sh", "-c", script, context.program])
+    assert Release.await_exit(command) == 0
+    Release.output(command)
+  end
+
+  test "the manual's command shows plain text if another -proto_dist turns TLS off", context do
+    host = host(context, 1)
+    host = %{host | enter: host.enter ++ ["env", "ERL_FLAGS=-proto_dist inet_tcp"]}
+    boot(context, host)
+    assert transport(context, host) =~ ~r/^tcp$/m
+  end
+
   test "two hosts connect, all consoles work, and a capture shows no message", context do
     [one, _two] = hosts = Enum.map(1..2, &host(context, &1))
     [node, _other] = Enum.map(hosts, &boot(context, &1))
@@ -125,6 +140,7 @@ defmodule NativeGossip.Project.Release.EncryptionTest do
     frames = Beam.call(recorder, Capture, :take, [])
     assert frames =~ "in the open"
     refute frames =~ ~r/in confidence/i
+    assert transport(context, one) == "tls\n"
 
     nested = ~s|elem(System.cmd(#{inspect(context.program)}, ["rpc", "IO.write(6 * 7)"]), 0)|
     await_rpc(context, one, context.pem, nested, ~r/\A42\n/)
