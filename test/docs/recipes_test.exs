@@ -138,6 +138,37 @@ defmodule NativeGossip.Docs.RecipesTest do
     end
   end
 
+  describe "only the service can use the folder for RELEASE_TMP" do
+    @describetag :linux
+    @describetag skip: Requirement.other_user()
+
+    setup %{tmp_dir: folder} do
+      Shell.run!(folder, "chmod 755 .; install -d -o #{@service} home")
+      [path] = Regex.run(~r/`RELEASE_TMP=\K[^`]+/, File.read!(@deploying))
+      block = Manual.block(@deploying, "with RELEASE_TMP, once on each host")
+      %{path: with_test_user(path), recipe: with_test_user(block)}
+    end
+
+    test "if it is new, even after an `eval` by root",
+         %{tmp_dir: folder, path: path, recipe: recipe} do
+      # Like the release's script, this creates the folder if it is missing.
+      Shell.run!(folder, recipe <> "mkdir -p #{path}")
+      assert_private(folder, path)
+    end
+
+    test "if an earlier start has left it open", %{tmp_dir: folder, path: path, recipe: recipe} do
+      Shell.run!(folder, "install -d -o #{@service} #{path}\n" <> recipe <> recipe)
+      assert_private(folder, path)
+    end
+
+    test "after the upgrade step, if root owned it",
+         %{tmp_dir: folder, path: path, recipe: recipe} do
+      [step] = Regex.run(~r/RELEASE_TMP.*`\Kchown [^`]+/, File.read!("CHANGELOG.md"))
+      Shell.run!(folder, "install -d #{path}\n#{with_test_user(step)}\n" <> recipe)
+      assert_private(folder, path)
+    end
+  end
+
   @tag :slow
   test "the Dockerfile replaces a release that was copied into the image", %{tmp_dir: folder} do
     [command] = Regex.run(~r/^RUN \K.*mix release.*/m, File.read!(@containers))
@@ -176,6 +207,13 @@ defmodule NativeGossip.Docs.RecipesTest do
     |> String.replace(~r/(-g|chgrp -R) \Kmy_app/, group)
   end
 
+  # Replaces the user `my_app` and its home with those of the tests.
+  defp with_test_user(text) do
+    text
+    |> String.replace("/var/lib/my_app", "home")
+    |> String.replace("my_app", "$(id -nu #{@service})")
+  end
+
   # Packs a release whose script prints its config.
   defp archive(folder, umask) do
     Shell.run!(folder, """
@@ -190,6 +228,12 @@ defmodule NativeGossip.Docs.RecipesTest do
 
   defp as(id, folder, command),
     do: Shell.run(folder, "setpriv --reuid #{id} --regid #{id} --clear-groups env #{command}")
+
+  # A release writes its config with mode 644, so only the folder protects it.
+  defp assert_private(folder, path) do
+    assert as(@service, folder, "install -m 644 /dev/null #{path}/config") == {"", 0}
+    assert {_, 1} = as(@stranger, folder, "cat #{path}/config")
+  end
 
   defp assert_harmless_failure(folder, recipe) do
     before = Shell.snapshot(folder)

@@ -50,7 +50,7 @@ defmodule NativeGossip.Test.Requirement do
   @spec other_user :: String.t() | nil
   def other_user do
     command = ~w(setpriv --reuid 1 --regid 1 --clear-groups true)
-    unmet("acting as another user needs Linux and root", ["setpriv"], command)
+    unmet("acting as another user needs Linux and root", ~w(setpriv runuser), command)
   end
 
   @doc "An Erlang that uses glibc."
