@@ -84,6 +84,21 @@ defmodule NativeGossip.FindingTest do
     end
   end
 
+  test "if a proxy may have answered in place of epmd, the advice begins with the address" do
+    fix = &Probe.finding(result(&1, heard_from: &2), %Setup{}).fix
+
+    for code <- [:epmd_silent, :epmd_foreign] do
+      advice = fix.(code, {192, 0, 2, 7})
+      assert advice =~ ~r/^Its heartbeats come from 192.0.2.7, .* leads to 10.0.0.6/
+
+      # The peer's host may have both addresses, and then epmd is the cause after all.
+      assert String.ends_with?(advice, Table.fix(code))
+
+      for source <- [nil, @ip, {127, 0, 0, 1}, {0xFE80, 0, 0, 0, 0, 0, 0, 7}],
+          do: assert(fix.(code, source) == Table.fix(code))
+    end
+  end
+
   test "the advice only names the flag for resolve if that is missing" do
     fix = &Probe.finding(result(&1, port: nil, resolver: &2), %Setup{resolve?: &2 != nil}).fix
 
@@ -165,6 +180,20 @@ defmodule NativeGossip.FindingTest do
     refused = &[last_refused: %{unsealed: %{source: {@ip, 1}, ms: &1}}]
     assert codes(refused.(100)) == [:unsealed]
     assert codes(refused.(31_000)) == [:alone]
+  end
+
+  test "only a lone node names the interfaces on which its own multicast fails" do
+    memberships =
+      for {name, faults} <- [eth0: [:no_echo], vpn0: [], wlan0: [:send_by]],
+          do: %{name: "#{name}", address: @ip, faults: Enum.map(faults, &%{fault: &1})}
+
+    status = [last_refused: %{}, memberships: memberships]
+    assert [%{code: :alone, level: :info} = alone] = findings(status, [])
+    assert alone.fix =~ ~r/fails on eth0, wlan0: .*firewall/
+    assert findings(status, alone?: false) == []
+
+    assert [%{fix: fix}] = findings([last_refused: %{}], [])
+    assert fix == Table.fix(:alone)
   end
 
   test "allow only warns on a node that is alone, and whose own name it excludes" do

@@ -107,12 +107,22 @@ defmodule NativeGossip.Cluster.Diagnosis.CloudTest do
       )
     ]
 
+    # Its second interface works, so the first gets no warning of its own.
+    blocked = Lan.host(context.network, 6, lans: [0, 1])
+    Filter.mute(blocked, "eth0")
+
     # These start last, so the others have had as long.
+    lone = [
+      {start(here, []), "set the option seeds"},
+      {tap(Lan.beam(there), &Lan.join(&1, [])), "set the option seeds"},
+      {start(blocked, port: 4005), "multicast fails on eth0:"}
+    ]
+
     alone = &Enum.filter(Lan.lines(&1, :info), fn line -> line =~ "[alone]" end)
 
-    for beam <- [start(here, []), tap(Lan.beam(there), &Lan.join(&1, []))] do
+    for {beam, advice} <- lone do
       assert [line] = Await.until("it says so", fn -> alone.(beam) end, &(&1 != []))
-      assert line =~ "set the option seeds"
+      assert line =~ advice
       assert Enum.map(Lan.status(beam).findings, &to_string/1) == [line]
     end
 

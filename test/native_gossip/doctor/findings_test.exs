@@ -8,17 +8,17 @@ defmodule NativeGossip.Doctor.FindingsTest do
   @local_peer %{name: "b@host", address: {127, 0, 0, 1}, shared_ms: nil}
   @eth0 %{name: "eth0", index: 2, address: {10, 0, 0, 5}, echo: :heard, multicast?: true}
 
-  # The codes of the findings and of the notes, for a doctor in a node with a peer on its host.
-  defp codes(changes, findings_of_status \\ []) do
-    status = %{
-      node: :a@host,
-      findings: findings_of_status,
-      socket: %{target: {{233, 252, 1, 32}, 45_892}},
-      counters: %{cluster: 0},
-      memberships: [],
-      seeds: []
-    }
+  @status %{
+    node: :a@host,
+    findings: [],
+    socket: %{target: {{233, 252, 1, 32}, 45_892}},
+    counters: %{cluster: 0},
+    memberships: [],
+    seeds: []
+  }
 
+  # The findings and the notes, by default for a doctor in a node with a peer on its host.
+  defp examine(changes, status) do
     facts = %{
       status: status,
       ours: status.node,
@@ -33,7 +33,11 @@ defmodule NativeGossip.Doctor.FindingsTest do
       to: nil
     }
 
-    {findings, notes} = Findings.of(Enum.into(changes, facts))
+    Findings.of(Enum.into(changes, facts))
+  end
+
+  defp codes(changes, findings_of_status \\ []) do
+    {findings, notes} = examine(changes, %{@status | findings: findings_of_status})
     {Enum.map(findings, & &1.code), Enum.map(notes, & &1.code)}
   end
 
@@ -55,5 +59,23 @@ defmodule NativeGossip.Doctor.FindingsTest do
 
     for others <- [[], [loopback], [%{@eth0 | echo: :unheard}]],
         do: assert(codes(interfaces: [tunnel | others]) == {[:no_multicast], []})
+  end
+
+  test "outside a node, the doctor's own test shows a lone host's blocked interfaces" do
+    echoes = [eth0: :unheard, vpn0: :heard, wlan0: {:unsent, :eperm}]
+    interfaces = for {name, echo} <- echoes, do: %{@eth0 | name: "#{name}", echo: echo}
+    outside = &examine([interfaces: interfaces, nodes: &1], %{@status | node: nil})
+
+    assert {[%{code: :alone, fix: fix}], []} = outside.([@local_peer])
+    assert fix =~ "fails on eth0, wlan0:"
+    assert outside.([@local_peer, %{@local_peer | address: {192, 0, 2, 7}}]) == {[], []}
+  end
+
+  test "inside a node, the status shows a lone host's blocked interfaces" do
+    status = %{@status | memberships: [Map.put(@eth0, :faults, [%{fault: :no_echo}])]}
+    changes = [interfaces: [%{@eth0 | echo: :untested}], nodes: []]
+
+    assert {[%{code: :alone, fix: fix}], []} = examine(changes, status)
+    assert fix =~ "fails on eth0:"
   end
 end
