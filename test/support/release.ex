@@ -145,6 +145,16 @@ defmodule NativeGossip.Test.Release do
     await_exit(port)
   end
 
+  @doc """
+  Ends a remote console that `script` runs. A console may outlive its terminal, so this halts its
+  VM.
+  """
+  @spec halt_console(port) :: non_neg_integer
+  def halt_console(port) do
+    Port.command(port, ":erpc.cast(node(Process.group_leader()), :erlang, :halt, [])\n")
+    await_exit(port)
+  end
+
   @doc "Starts a node in the foreground."
   @spec start(Path.t(), environment) :: port
   def start(release, environment), do: open([program(release), "start"], environment)

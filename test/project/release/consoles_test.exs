@@ -65,12 +65,7 @@ defmodule NativeGossip.Project.Release.ConsolesTest do
       )
 
       Release.await_output(hd(shells), "{:consoles, 3}")
-
-      # A shell may outlive its terminal, so this ends its VM.
-      for shell <- shells do
-        Port.command(shell, ":erpc.cast(node(Process.group_leader()), :erlang, :halt, [])\n")
-        Release.await_exit(shell)
-      end
+      Enum.each(shells, &Release.halt_console/1)
     end
   end
 
