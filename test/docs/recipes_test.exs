@@ -60,6 +60,37 @@ defmodule NativeGossip.Docs.RecipesTest do
     end
   end
 
+  describe "the archive" do
+    @describetag skip: Requirement.unix()
+
+    setup %{tmp_dir: folder} do
+      for file <- ~w(tmp/runtime.config lib/my_app/priv/tmp/asset) do
+        path = Path.join([folder, "_build/prod/rel/my_app", file])
+        File.mkdir_p!(Path.dirname(path))
+        File.touch!(path)
+      end
+
+      %{recipe: Manual.block(@deploying, "for each deploy, in your project")}
+    end
+
+    test "lacks the config of a local run, but no other folder `tmp`",
+         %{tmp_dir: folder, recipe: recipe} do
+      Shell.stand_in(folder, "mix", "")
+
+      for _run <- 1..2 do
+        files = Shell.run!(folder, recipe <> "tar -tzf my_app.tar.gz")
+        assert files =~ "priv/tmp/asset"
+        refute files =~ "runtime.config"
+      end
+    end
+
+    test "stays as it was if the build fails", %{tmp_dir: folder, recipe: recipe} do
+      Shell.stand_in(folder, "mix", "exit 1")
+      File.write!("#{folder}/my_app.tar.gz", "the previous one")
+      assert_harmless_failure(folder, recipe)
+    end
+  end
+
   describe "on a host," do
     @describetag :linux
     @describetag skip: Requirement.linux()
@@ -133,6 +164,24 @@ defmodule NativeGossip.Docs.RecipesTest do
       end
     end
 
+    test "the upgrade step deletes each release's `tmp`, and says if that had files",
+         %{tmp_dir: folder} do
+      [step] = Regex.run(~r/RELEASE_TMP.*`\Krm [^`]+/, File.read!("CHANGELOG.md"))
+      step = String.replace(step, "/opt/my_app", "opt")
+
+      Shell.run!(folder, """
+      mkdir -p opt/1/tmp opt/2/tmp opt/2/priv/tmp
+      touch opt/my_app.env opt/1/tmp/runtime.config opt/2/priv/tmp/asset
+      ln -s 2 opt/current
+      """)
+
+      assert Shell.run!(folder, step) =~ "runtime.config"
+      assert Shell.run!(folder, step) == ""
+
+      assert Shell.run!(folder, "find opt -type f | sort") ==
+               "opt/2/priv/tmp/asset\nopt/my_app.env\n"
+    end
+
     test "going back to a missing release doesn't stop the node", %{tmp_dir: folder} do
       assert_harmless_failure(folder, on_host(@deploying, "to go back"))
     end
@@ -169,6 +218,33 @@ defmodule NativeGossip.Docs.RecipesTest do
     end
   end
 
+  test "RELEASE_TMP is set up before the deploy, which stops the running node" do
+    assert File.read!(@deploying) =~ ~r/# with RELEASE_TMP.*# for each deploy, on each host/s
+  end
+
+  # Any user of the machine can read a program's arguments with `ps`.
+  @tag skip: Requirement.unix()
+  test "kubectl gets the two exported values, and not as arguments", %{tmp_dir: folder} do
+    [command] = Regex.run(~r/^\$ \K.*kubectl create secret.*/m, File.read!(@containers))
+
+    Shell.stand_in(folder, "kubectl", ~S"""
+    echo "$@" >arguments
+    for argument; do
+      case $argument in --from-env-file=*) sort "${argument#*=}" ;; esac
+    done
+    """)
+
+    File.write!("#{folder}/my_app.env", """
+    GOSSIP_SECRET="hunter2"
+    RELEASE_COOKIE='hunter3=='
+    OLD_GOSSIP_SECRET=hunter1
+    """)
+
+    values = Shell.run!(folder, "set -a; . ./my_app.env; set +a\n" <> command)
+    refute File.read!("#{folder}/arguments") =~ "hunter"
+    assert values == "GOSSIP_SECRET=hunter2\nRELEASE_COOKIE=hunter3==\n"
+  end
+
   @tag :slow
   test "the Dockerfile replaces a release that was copied into the image", %{tmp_dir: folder} do
     [command] = Regex.run(~r/^RUN \K.*mix release.*/m, File.read!(@containers))
@@ -197,7 +273,7 @@ defmodule NativeGossip.Docs.RecipesTest do
 
   test "Docker sees neither local builds nor secrets" do
     ignored = String.split(Manual.block(@containers, ".dockerignore"), "\n")
-    assert ~w(_build deps my_app.env cluster.pem) -- ignored == []
+    assert ~w(_build deps my_app.env cluster.pem erl_crash.dump) -- ignored == []
   end
 
   defp on_host(page, title, group \\ "$(id -g)") do
