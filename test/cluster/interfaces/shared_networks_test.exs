@@ -41,6 +41,21 @@ defmodule NativeGossip.Cluster.Interfaces.SharedNetworksTest do
     AllClear.assert!(beams, %{"docs/troubleshooting.md" => [:alone]})
   end
 
+  # The manual's two ways around an address whose label names no interface.
+  for {label, seeds} <- [{"eth0:lan", []}, {"lan", ["10.77.0.1", "10.77.0.2"]}] do
+    test "nodes with #{length(seeds)} seeds meet if their addresses have the label #{label}",
+         %{network: network} do
+      hosts = Enum.map(1..2, &Lan.host(network, &1))
+
+      for host <- hosts do
+        add = "address add #{host.address}/24 broadcast + dev eth0 label #{unquote(label)}"
+        Namespace.ip(host.enter, ["address flush dev eth0", add])
+      end
+
+      Mesh.await(Enum.map(hosts, &start(&1, seeds: unquote(seeds))))
+    end
+  end
+
   test "nodes meet on a second network, where the broadcasts then stop", %{network: network} do
     hosts = [Lan.host(network, 1, lans: [0, 1]), Lan.host(network, 2, lans: [1])]
     [one, _] = beams = Enum.map(hosts, &start/1)
