@@ -222,27 +222,41 @@ defmodule NativeGossip.Docs.RecipesTest do
     assert File.read!(@deploying) =~ ~r/# with RELEASE_TMP.*# for each deploy, on each host/s
   end
 
-  # Any user of the machine can read a program's arguments with `ps`.
-  @tag skip: Requirement.unix()
-  test "kubectl gets the two exported values, and not as arguments", %{tmp_dir: folder} do
-    [command] = Regex.run(~r/^\$ \K.*kubectl create secret.*/m, File.read!(@containers))
+  # A new terminal lacks the shell's variables, and `sudo` drops them.
+  describe "containers get their secret and cookie from my_app.env" do
+    for page <- [@containers, @encryption] do
+      test "with the Compose file in #{page}" do
+        [yaml] = Regex.run(~r/^services:.*?^```/ms, File.read!(unquote(page)))
+        assert yaml =~ ~r/^    env_file: my_app\.env$/m
 
-    Shell.stand_in(folder, "kubectl", ~S"""
-    echo "$@" >arguments
-    for argument; do
-      case $argument in --from-env-file=*) sort "${argument#*=}" ;; esac
-    done
-    """)
+        # A name under `environment` would override the file.
+        refute yaml =~ ~r/GOSSIP_SECRET|RELEASE_COOKIE/
+      end
+    end
 
-    File.write!("#{folder}/my_app.env", """
-    GOSSIP_SECRET="hunter2"
-    RELEASE_COOKIE='hunter3=='
-    OLD_GOSSIP_SECRET=hunter1
-    """)
+    for start <- ["docker run", "kubectl create secret"] do
+      @tag skip: Requirement.unix(), start: start
+      test "with `#{start}`", %{tmp_dir: folder, start: start} do
+        [command] = Regex.run(~r/^\$ \K.*#{start}(?:.*\\\n)*.*/m, File.read!(@containers))
+        values = "GOSSIP_SECRET=hunter2\nRELEASE_COOKIE=hunter3==\n"
+        File.write!("#{folder}/my_app.env", values)
 
-    values = Shell.run!(folder, "set -a; . ./my_app.env; set +a\n" <> command)
-    refute File.read!("#{folder}/arguments") =~ "hunter"
-    assert values == "GOSSIP_SECRET=hunter2\nRELEASE_COOKIE=hunter3==\n"
+        Shell.stand_in(folder, hd(String.split(start)), ~S"""
+        echo "$@" >arguments
+        cat >input
+        cat "$(sed -n 's/.*env-file[= ]\([^ ]*\).*/\1/p' arguments)"
+        """)
+
+        script = "unset GOSSIP_SECRET RELEASE_COOKIE; echo typed | (#{command})"
+        assert Shell.run!(folder, script) == values
+
+        # Any user can read arguments with `ps`, and a variable there would override the file.
+        refute File.read!("#{folder}/arguments") =~ ~r/hunter|GOSSIP_SECRET|RELEASE_COOKIE/
+
+        # A credential plugin may need the standard input, to ask for a code.
+        assert File.read!("#{folder}/input") == "typed\n"
+      end
+    end
   end
 
   @tag :slow
