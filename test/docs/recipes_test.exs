@@ -164,19 +164,22 @@ defmodule NativeGossip.Docs.RecipesTest do
       end
     end
 
-    test "the upgrade step deletes each release's `tmp`, and says if that had files",
+    # A release can't boot without a `tmp` that was made writable for it.
+    test "the upgrade step deletes and lists each release's runtime config, but keeps `tmp`",
          %{tmp_dir: folder} do
       [step] = Regex.run(~r/RELEASE_TMP.*`\Krm [^`]+/, File.read!("CHANGELOG.md"))
       step = String.replace(step, "/opt/my_app", "opt")
+      config = "my_app-0.1.0-20261230100000-7624.runtime.config"
 
       Shell.run!(folder, """
       mkdir -p opt/1/tmp opt/2/tmp opt/2/priv/tmp
-      touch opt/my_app.env opt/1/tmp/runtime.config opt/2/priv/tmp/asset
+      touch opt/my_app.env opt/1/tmp/#{config} opt/2/tmp/#{config} opt/2/priv/tmp/asset
       ln -s 2 opt/current
       """)
 
-      assert Shell.run!(folder, step) =~ "runtime.config"
+      assert Shell.run!(folder, step) =~ config
       assert Shell.run!(folder, step) == ""
+      assert File.dir?("#{folder}/opt/1/tmp") and File.dir?("#{folder}/opt/2/tmp")
 
       assert Shell.run!(folder, "find opt -type f | sort") ==
                "opt/2/priv/tmp/asset\nopt/my_app.env\n"

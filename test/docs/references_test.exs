@@ -123,6 +123,7 @@ defmodule NativeGossip.Docs.ReferencesTest do
           "mix.exs",
           "doc/",
           "config.exs",
+          "config/releases.exs",
           "config/runtime.exs",
           "bin/my_app"
         ],
