@@ -76,6 +76,14 @@ defmodule NativeGossip.FindingTest do
     assert sentence(:fault_raised, fault: :send_to, code: 1) =~ ": no. Check this host's routes"
   end
 
+  test "the option multicast_if is only blamed if its interface doesn't exist" do
+    missing = &sentence(:fault_raised, fault: :interface_missing, reason: &1)
+
+    assert missing.(:down) =~ ~r/no link.*cable.*VPN/
+    refute missing.(:down) =~ "multicast_if"
+    assert missing.(:no_such_name) =~ "Correct the option multicast_if"
+  end
+
   test "a peer on this host whose name leads nowhere gets the advice to use localhost" do
     for code <- [:name_unresolved, :name_elsewhere] do
       fix = &Probe.finding(result(code, heard_from: &1), %Setup{name_kind: :short}).fix
