@@ -73,6 +73,17 @@ defmodule NativeGossip.Topology.SchedulerSharingTest do
     end
   end
 
+  @tag :slow
+  test "many topologies that poll leave time for files on the only scheduler" do
+    beam = Beam.start_link(args: ~w(+SDio 1))
+    on_exit(fn -> OsProcess.kill(beam.os_pid) end)
+
+    topologies = for n <- 1..40, do: {:"lan#{n}", Topology.spec(FreePort.udp())}
+    :ok = Beam.call(beam, Inside, :start_cluster, [topologies])
+
+    for _ <- 1..100, do: assert({:ok, _} = Beam.call(beam, File, :stat, ["mix.exs"]))
+  end
+
   test "silent peers are explained with blocked schedulers too" do
     assert File.read!("docs/troubleshooting.md") =~ ~r/`fell_silent`.*dirty IO schedulers/
 
