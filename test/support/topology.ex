@@ -5,6 +5,9 @@ defmodule NativeGossip.Test.Topology do
   Without a word it connects as `pretend/1` and has no nodes.
   """
 
+  alias NativeGossip.Topology.NodeWatch
+  alias NativeGossip.Util.Clock
+
   @doc """
   The spec of a topology, for `Cluster.Supervisor`: these options beside `port` and
   `multicast_if`, and other keys of a spec in `more`.
@@ -55,6 +58,14 @@ defmodule NativeGossip.Test.Topology do
   def part(strategy, module) do
     parts = Supervisor.which_children(:sys.get_state(strategy).supervisor)
     with {_, pid, _, _} <- List.keyfind(parts, module, 0), do: pid
+  end
+
+  @doc "Makes a loop believe that its node has had no name for a minute."
+  @spec end_grace_period(loop :: pid) :: :ok
+  def end_grace_period(loop) do
+    node_watch = NodeWatch.new(Clock.now() - 60_000)
+    _state = :sys.replace_state(loop, &%{&1 | node_watch: node_watch}, :infinity)
+    :ok
   end
 
   @doc "A `connect` that takes its time, and fails for every other name."

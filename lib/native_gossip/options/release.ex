@@ -2,9 +2,12 @@ defmodule NativeGossip.Options.Release do
   @moduledoc false
   # Whether a release has started this VM, and with which command. The release's start script
   # exports both facts, as `RELEASE_NAME` and `RELEASE_COMMAND`.
+  #
+  # A running topology calls this module, so it avoids `System`, which the application's tests may
+  # mock.
 
   @spec running?() :: boolean
-  def running?, do: System.get_env("RELEASE_NAME") != nil or :code.get_mode() == :embedded
+  def running?, do: get_env(~c"RELEASE_NAME") != nil or :code.get_mode() == :embedded
 
   @spec server?() :: boolean
   def server?, do: command() in ~w(start start_iex daemon daemon_iex)
@@ -19,5 +22,7 @@ defmodule NativeGossip.Options.Release do
       ~S|To ask the running node, use `bin/my_app rpc "IO.inspect(NativeGossip.status())"`|
   end
 
-  defp command, do: System.get_env("RELEASE_COMMAND")
+  defp command, do: get_env(~c"RELEASE_COMMAND")
+
+  defp get_env(name), do: if(value = :os.getenv(name), do: List.to_string(value))
 end

@@ -48,7 +48,9 @@ defmodule NativeGossip.Topology.Event do
   end
 
   def refusal(%{cause: :filtered} = fields, %{allow: patterns}) do
-    excludes_self? = Node.alive?() and not Enum.any?(patterns, &Native.matches?(&1, "#{node()}"))
+    # Not `Node.alive?/0`, which the application's tests may mock.
+    named? = :erlang.is_alive()
+    excludes_self? = named? and not Enum.any?(patterns, &Native.matches?(&1, "#{node()}"))
     {:packets_refused, Map.merge(fields, %{allow: patterns, excludes_self: excludes_self?})}
   end
 

@@ -91,8 +91,10 @@ defmodule NativeGossip.Topology.Setup do
   defp of_entry(nil), do: of_vm()
   defp of_entry(%Entry{} = entry), do: new(entry.options, entry.heartbeat_form)
 
+  # Each log line needs this, so it avoids `Application` and `Node`, which the application's tests
+  # may mock.
   defp of_vm do
-    name = if Node.alive?(), do: node()
+    name = if :erlang.is_alive(), do: node()
     {family, transport} = Distribution.carrier()
 
     %__MODULE__{
@@ -101,7 +103,7 @@ defmodule NativeGossip.Topology.Setup do
       loopback_name?: Address.loopback_name?(name),
       dist_family: family,
       transport: if(transport == :tls, do: :tls, else: :tcp),
-      ports_pinned?: Application.get_env(:kernel, :inet_dist_listen_min) != nil,
+      ports_pinned?: :application.get_env(:kernel, :inet_dist_listen_min, nil) != nil,
       os: elem(:os.type(), 1),
       started_by: started_by()
     }
