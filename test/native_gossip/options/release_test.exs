@@ -1,5 +1,5 @@
 defmodule NativeGossip.Options.ReleaseTest do
-  @moduledoc "A VM without a name, by the command of the release that started it."
+  @moduledoc "A VM without a name, by the command that started it."
   use ExUnit.Case, async: true
 
   alias NativeGossip.Dev.{Beam, FreePort, Inside, Lan}
@@ -30,6 +30,22 @@ defmodule NativeGossip.Options.ReleaseTest do
       assert {command, options, not_alive(beam).level} == {command, options, level}
       Beam.call(beam, Inside, :stop_application, [])
     end
+  end
+
+  test "a topology warns, except in mix test" do
+    beam = Beam.start_link()
+    Lan.join(beam, loopback())
+
+    # A server may list :ex_unit among its applications.
+    {:ok, _started} = Beam.call(beam, Application, :ensure_all_started, [:ex_unit])
+    assert not_alive(beam).level == :warning
+
+    Beam.call(beam, Code, :ensure_loaded!, [Mix.Tasks.Test])
+    assert not_alive(beam).level == :info
+
+    # A release that includes Mix has that module loaded too.
+    Beam.call(beam, System, :put_env, ["RELEASE_NAME", "app"])
+    assert not_alive(beam).level == :warning
   end
 
   test "eval is pointed to rpc, with and without a topology" do

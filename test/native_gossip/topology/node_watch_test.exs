@@ -26,6 +26,11 @@ defmodule NativeGossip.Topology.NodeWatchTest do
     assert said(for second <- 0..100, do: {second, false}) == [{5, :node_unnamed}]
   end
 
+  test "a test run, such as this one, is expected to have no name" do
+    assert [node_unnamed: %{expected: true}] =
+             NodeWatch.warnings(%{options: %{warn_unnamed: true}})
+  end
+
   test "each loss of the name is reported once, without delay" do
     looks = [{0, true}, {1, false}, {2, false}, {50, false}, {51, true}, {52, false}]
     assert said(looks) == [{1, :node_stopped}, {51, :node_named}, {52, :node_stopped}]
