@@ -2,6 +2,9 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
   # It changes the environment and the working directory.
   use ExUnit.Case, async: false
 
+  import ExUnit.CaptureIO
+
+  alias Elixir.NativeGossip.Upgrade
   alias Mix.NativeGossip.{Library, Target}
   alias Mix.Tasks.Compile.NativeGossip
 
@@ -195,6 +198,29 @@ defmodule Mix.Tasks.Compile.NativeGossipTest do
       assert [_] = own = folder.()
       assert folder.() == own
       assert File.cd!(Path.join(package, "_build"), folder) not in [own, nil]
+    end
+
+    test "announces cargo's builds until one of this version has succeeded" do
+      File.write!("cargo", """
+      #!/bin/sh
+      [ -e interrupted ] && exit 130
+      echo '"name":"native_gossip_nif","filenames":["built.so"]'
+      """)
+
+      File.chmod!("cargo", 0o755)
+      File.write!("built.so", "library")
+      System.put_env("NATIVE_GOSSIP_BUILD", "1")
+      assert capture_io(&compile/0) =~ "Compiling the Rust library"
+      assert capture_io(&compile/0) == ""
+
+      # Now the last build is that of an older version.
+      File.write!("_build/lib/native_gossip/ebin/native_gossip.appup", Upgrade.appup("0.1.0"))
+      File.touch!("interrupted")
+      assert capture_io(fn -> assert_raise Mix.Error, &compile/0 end) =~ "Compiling the Rust"
+
+      File.rm!("interrupted")
+      assert capture_io(&compile/0) =~ "Compiling the Rust library"
+      assert capture_io(&compile/0) == ""
     end
 
     test "refuses a damaged library" do
