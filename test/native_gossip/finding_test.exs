@@ -84,6 +84,12 @@ defmodule NativeGossip.FindingTest do
     assert missing.(:no_such_name) =~ "Correct the option multicast_if"
   end
 
+  test "a missing address may be a pulled cable, so the advice mentions the link" do
+    for reason <- [:no_such_name, :no_such_address] do
+      assert sentence(:fault_raised, fault: :interface_missing, reason: reason) =~ "has a link"
+    end
+  end
+
   test "a peer on this host whose name leads nowhere gets the advice to use localhost" do
     for code <- [:name_unresolved, :name_elsewhere] do
       fix = &Probe.finding(result(code, heard_from: &1), %Setup{name_kind: :short}).fix
