@@ -15,52 +15,64 @@ defmodule NativeGossip.Strategy.MocksTest do
   @mocked [Application, GenServer, Node, Process, System]
   @loopback {127, 0, 0, 1}
 
-  setup do
-    beam = Beam.start_link()
-    on_exit(fn -> OsProcess.kill(beam.os_pid) end)
+  describe "in a VM with all five mocks," do
+    setup do
+      beam = Beam.start_link()
+      on_exit(fn -> OsProcess.kill(beam.os_pid) end)
 
-    # Logger itself calls some of the mocked modules when it writes a line.
-    :ok = Beam.call(beam, :logger, :set_primary_config, [:level, :none])
-    %{beam: beam, port: FreePort.udp()}
+      # Logger itself calls some of the mocked modules when it writes a line.
+      :ok = Beam.call(beam, :logger, :set_primary_config, [:level, :none])
+      %{beam: beam, port: FreePort.udp()}
+    end
+
+    test "a topology on a node without a name calls no mock", %{beam: beam, port: port} do
+      entry = start(beam, port, allow: ["dev@*"], down_after: 5_000)
+
+      [loop, mnesia_watch, sockets, watchdog, reporter] =
+        for module <- [Loop, MnesiaWatch, Sockets, Watchdog, Reporter],
+            do: Beam.call(beam, Topology, :part, [entry.strategy, module])
+
+      with_mocks(beam, fn ->
+        # Other nodes may run on the developer's machine.
+        hear(beam, entry, :"dev@127.0.0.1", :accepted)
+        hear(beam, entry, :"other@127.0.0.1", :filtered)
+
+        # What timers would start, mostly in the fifth and the fifteenth second.
+        :ok = Beam.call(beam, Topology, :end_grace_period, [loop])
+        send_in(beam, loop, :check_alone)
+        send_in(beam, mnesia_watch, :look)
+        send_in(beam, sockets, :timeout)
+        send_in(beam, watchdog, :tick)
+
+        # A process only answers once it has done that work. The reporter gets its work from the
+        # others, so it comes last.
+        assert {:ok, _peers} = Beam.call(beam, Loop, :ask, [entry, &Native.peers/1])
+
+        for pid <- [entry.strategy, mnesia_watch, sockets, watchdog, reporter],
+            do: Beam.call(beam, :sys, :get_state, [pid, :infinity])
+      end)
+    end
+
+    test "the loop of a named node calls no mock", %{beam: beam, port: port} do
+      :ok = Beam.call(beam, Inside, :become, [:"mocked@127.0.0.1"])
+      entry = start(beam, port, [])
+      loop = Beam.call(beam, Entry, :process, [entry, :loop])
+
+      with_mocks(beam, fn ->
+        send_in(beam, loop, :check_alone)
+        assert Beam.call(beam, Loop, :ask, [entry, &Native.peers/1]) == {:ok, []}
+      end)
+    end
   end
 
-  test "a topology on a node without a name calls no mock", %{beam: beam, port: port} do
-    entry = start(beam, port, allow: ["dev@*"], down_after: 5_000)
+  # The loop only casts to its helpers after a change of the network, which no test above makes.
+  test "the loop has no branch that calls a mock" do
+    {Loop, code, _file} = :code.get_object_code(Loop)
+    {:ok, {Loop, imports: imports}} = :beam_lib.chunks(code, [:imports])
+    calls = Enum.filter(imports, fn {module, _function, _arity} -> module in @mocked end)
 
-    [loop, mnesia_watch, sockets, watchdog, reporter] =
-      for module <- [Loop, MnesiaWatch, Sockets, Watchdog, Reporter],
-          do: Beam.call(beam, Topology, :part, [entry.strategy, module])
-
-    with_mocks(beam, fn ->
-      # Other nodes may run on the developer's machine.
-      hear(beam, entry, :"dev@127.0.0.1", :accepted)
-      hear(beam, entry, :"other@127.0.0.1", :filtered)
-
-      # What timers would start, mostly in the fifth and the fifteenth second.
-      :ok = Beam.call(beam, Topology, :end_grace_period, [loop])
-      send_in(beam, loop, :check_alone)
-      send_in(beam, mnesia_watch, :look)
-      send_in(beam, sockets, :timeout)
-      send_in(beam, watchdog, :tick)
-
-      # A process only answers once it has done that work. The reporter gets its work from the
-      # others, so it comes last.
-      assert {:ok, _peers} = Beam.call(beam, Loop, :ask, [entry, &Native.peers/1])
-
-      for pid <- [entry.strategy, mnesia_watch, sockets, watchdog, reporter],
-          do: Beam.call(beam, :sys, :get_state, [pid, :infinity])
-    end)
-  end
-
-  test "the loop of a named node calls no mock", %{beam: beam, port: port} do
-    :ok = Beam.call(beam, Inside, :become, [:"mocked@127.0.0.1"])
-    entry = start(beam, port, [])
-    loop = Beam.call(beam, Entry, :process, [entry, :loop])
-
-    with_mocks(beam, fn ->
-      send_in(beam, loop, :check_alone)
-      assert Beam.call(beam, Loop, :ask, [entry, &Native.peers/1]) == {:ok, []}
-    end)
+    # `use GenServer` adds a call of `Process.info/2`, to name the process in an error.
+    assert calls -- [{GenServer, :start_link, 2}, {Process, :info, 2}] == []
   end
 
   defp start(beam, port, options) do
