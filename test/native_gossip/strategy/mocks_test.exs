@@ -9,7 +9,7 @@ defmodule NativeGossip.Strategy.MocksTest do
   alias NativeGossip.Diagnosis.MnesiaWatch
   alias NativeGossip.Native
   alias NativeGossip.Repair.{Sockets, Watchdog}
-  alias NativeGossip.Test.{Mocks, ReferencePeer, Topology}
+  alias NativeGossip.Test.{ReferencePeer, Topology}
   alias NativeGossip.Topology.{Directory, Entry, Loop, Reporter}
 
   @mocked [Application, GenServer, Node, Process, System]
@@ -81,11 +81,31 @@ defmodule NativeGossip.Strategy.MocksTest do
   end
 
   defp with_mocks(beam, steps) do
-    :ok = Beam.call(beam, Mocks, :install, [@mocked])
+    for module <- @mocked do
+      {:module, ^module} = Beam.call(beam, :code, :load_binary, [module, ~c"mock", mock(module)])
+    end
+
     steps.()
   after
     # If a call has crashed a process, this names the cause of the steps' failure.
-    assert Beam.call(beam, Mocks, :first_call, []) == nil
+    assert Beam.call(beam, :persistent_term, :get, [:first_call, nil]) == nil
+  end
+
+  # A mock without `:passthrough` lacks all functions that the test doesn't define. Like meck,
+  # this one also records a call whose error is caught.
+  defp mock(module) do
+    source = ~c"""
+    '$handle_undefined_function'(Name, _Arguments) ->
+        Call = {'#{module}', Name, process_info(self(), current_stacktrace)},
+        persistent_term:put(first_call, persistent_term:get(first_call, Call)),
+        error(undef).
+    """
+
+    {:ok, tokens, _end} = :erl_scan.string(source)
+    {:ok, function} = :erl_parse.parse_form(tokens)
+    forms = [{:attribute, 1, :module, module}, function]
+    {:ok, ^module, code} = :compile.forms(forms, [:export_all])
+    code
   end
 
   defp hear(beam, %{options: options} = entry, name, counter) do
