@@ -48,6 +48,20 @@ defmodule NativeGossip.Options.ReleaseTest do
     assert not_alive(beam).level == :warning
   end
 
+  test "a server that has preloaded its modules warns, unlike mix test --slowest" do
+    beam = Beam.start_link()
+    Lan.join(beam, loopback())
+
+    # Mix's compiler loads ExUnit, and `--preload-modules` loads every task.
+    :ok = Beam.call(beam, Application, :load, [:ex_unit])
+    :ok = Beam.call(beam, :code, :ensure_modules_loaded, [[Mix.Tasks.New, Mix.Tasks.Test]])
+    assert not_alive(beam).level == :warning
+
+    # `mix test` does this before it loads the test helper.
+    :ok = Beam.call(beam, ExUnit, :configure, [[autorun: false]])
+    assert not_alive(beam).level == :info
+  end
+
   test "eval is pointed to rpc, with and without a topology" do
     beam = boot("eval")
 

@@ -26,6 +26,9 @@ defmodule NativeGossip.Strategy.MocksTest do
     end
 
     test "a topology on a node without a name calls no mock", %{beam: beam, port: port} do
+      # With both tasks loaded, as in `mix test --slowest`, each sign of a test run is checked.
+      :ok = Beam.call(beam, :code, :ensure_modules_loaded, [[Mix.Tasks.New, Mix.Tasks.Test]])
+      :ok = Beam.call(beam, ExUnit, :configure, [[autorun: false]])
       entry = start(beam, port, allow: ["dev@*"], down_after: 5_000)
 
       [loop, mnesia_watch, sockets, watchdog, reporter] =
