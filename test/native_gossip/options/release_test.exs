@@ -2,7 +2,8 @@ defmodule NativeGossip.Options.ReleaseTest do
   @moduledoc "A VM without a name, by the command that started it."
   use ExUnit.Case, async: true
 
-  alias NativeGossip.Dev.{Beam, FreePort, Inside, Lan}
+  alias NativeGossip.Dev.{Await, Beam, FreePort, Inside, Lan}
+  alias NativeGossip.Topology.{Directory, Reporter}
 
   @moduletag skip: NativeGossip.Test.Requirement.unix()
 
@@ -13,6 +14,22 @@ defmodule NativeGossip.Options.ReleaseTest do
   defp loopback, do: [port: FreePort.udp(), multicast_if: "127.0.0.1"]
 
   defp not_alive(beam), do: Enum.find(Lan.status(beam).findings, &(&1.code == :not_alive))
+
+  # The entry is looked up each time, because its pids don't survive a change of the node's name.
+  defp report(beam, event) do
+    entry = Beam.call(beam, Directory, :find!, [:lan])
+    Beam.call(beam, Reporter, :report, [entry, event])
+  end
+
+  # The level at which a finding is logged after this step.
+  defp logged_level(beam, code, step) do
+    earlier = Beam.logs(beam)
+    :ok = step.()
+
+    find = fn -> Enum.find(Beam.logs(beam) -- earlier, &(elem(&1, 1) =~ "[#{code}]")) end
+    {level, _line} = Await.until("[#{code}] is logged", find, &(&1 != nil))
+    level
+  end
 
   test "a server with a secret warns, unless that is turned off" do
     beam = boot("start")
@@ -60,6 +77,30 @@ defmodule NativeGossip.Options.ReleaseTest do
     # `mix test` does this before it loads the test helper.
     :ok = Beam.call(beam, ExUnit, :configure, [[autorun: false]])
     assert not_alive(beam).level == :info
+  end
+
+  test "refused packets and a lost name are warnings, except in mix test without a name" do
+    beam = Beam.start_link()
+    Beam.call(beam, Code, :ensure_loaded!, [Mix.Tasks.Test])
+    :ok = Beam.call(beam, Inside, :become, [:"suite@127.0.0.1"])
+    Lan.join(beam, loopback())
+
+    # Only a loop that has seen the name can miss it.
+    Lan.await_heartbeats(beam, 1)
+
+    # The loop thins out real refusals, so the test reports events in its place.
+    refused = {:packets_refused, %{cause: :name, source: {{127, 0, 0, 1}, 45_892}}}
+    refuse = fn -> report(beam, refused) end
+    lose_name = fn -> report(beam, {:node_stopped, %{node: :nonode@nohost}}) end
+
+    assert logged_level(beam, :name, refuse) == :warning
+    assert logged_level(beam, :not_alive, fn -> Beam.call(beam, Node, :stop, []) end) == :info
+    assert logged_level(beam, :name, refuse) == :info
+
+    # Now the VM is a server.
+    assert Beam.call(beam, :code, :delete, [Mix.Tasks.Test])
+    assert logged_level(beam, :name, refuse) == :warning
+    assert logged_level(beam, :not_alive, lose_name) == :warning
   end
 
   test "eval is pointed to rpc, with and without a topology" do

@@ -47,6 +47,10 @@ defmodule NativeGossip.Strategy.MocksTest do
         send_in(beam, sockets, :timeout)
         send_in(beam, watchdog, :tick)
 
+        # What the loop reports after a test has stopped the distribution.
+        stopped = {:node_stopped, %{node: :nonode@nohost}}
+        :ok = Beam.call(beam, Reporter, :report, [entry, stopped])
+
         # A process only answers once it has done that work. The reporter gets its work from the
         # others, so it comes last.
         assert {:ok, _peers} = Beam.call(beam, Loop, :ask, [entry, &Native.peers/1])
