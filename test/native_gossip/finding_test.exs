@@ -76,6 +76,11 @@ defmodule NativeGossip.FindingTest do
     assert sentence(:fault_raised, fault: :send_to, code: 1) =~ ": no. Check this host's routes"
   end
 
+  test "ticks that time out while heartbeats arrive point to a firewall and to the MTUs" do
+    fields = %{node: "b@h", reason: :net_tick_timeout, heartbeats_arrive: true}
+    assert Events.sentence(:peer_disconnected, fields) =~ ~r/firewall.*MTUs/
+  end
+
   test "the option multicast_if is only blamed if its interface doesn't exist" do
     missing = &sentence(:fault_raised, fault: :interface_missing, reason: &1)
 
