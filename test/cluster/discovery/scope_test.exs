@@ -3,7 +3,7 @@ defmodule NativeGossip.Cluster.Discovery.ScopeTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
-  alias NativeGossip.Test.Requirement
+  alias NativeGossip.Test.{AllClear, Requirement}
 
   setup %{network: network} do
     [here, there] = Enum.map(1..2, &Lan.host(network, &1))
@@ -12,6 +12,18 @@ defmodule NativeGossip.Cluster.Discovery.ScopeTest do
 
   defp await_count(beam, counter, count),
     do: Await.until("#{count} #{counter}", fn -> Lan.counters(beam) end, &(&1[counter] >= count))
+
+  defp routed(host) do
+    address = "10.99.0.#{host.number}"
+
+    Namespace.ip(host.enter, [
+      "address flush dev eth0",
+      "address add #{address}/32 dev lo",
+      "route add default dev eth0 src #{address}"
+    ])
+
+    %{host | address: address}
+  end
 
   @tag skip: Requirement.netns() || Requirement.linux_sockets()
   test "a route to the loopback keeps it on the host", %{here: here, one: one} do
@@ -26,6 +38,20 @@ defmodule NativeGossip.Cluster.Discovery.ScopeTest do
     Lan.join(other, seeds: [here.address, here.broadcast])
     await_count(other, :sent, 10)
     assert Beam.call(one, NativeGossip, :peers, [:lan]) == []
+  end
+
+  test "routed hosts whose only address is on the loopback meet by seeds", context do
+    hosts = for host <- [context.here, context.there], do: routed(host)
+
+    beams =
+      for host <- hosts do
+        host
+        |> Lan.room()
+        |> Lan.child(seeds: Enum.map(hosts, & &1.address), multicast_if: "127.0.0.1")
+      end
+
+    Mesh.await(beams)
+    AllClear.assert!(beams)
   end
 
   for config <- [

@@ -91,6 +91,28 @@ defmodule NativeGossip.Cluster.Migration.StockNodesTest do
     end
   end
 
+  test "a child goes back to the stock strategy once its peers are :compatible",
+       %{network: network} do
+    [host | _] = hosts = Enum.map(1..3, &Lan.host(network, &1))
+    [first | staying] = beams = Enum.map(hosts, &child(&1, authentication: :compatible))
+    Mesh.await(beams)
+    Await.until("the manual's check passes", fn -> hears_multicast?(first) end, & &1)
+
+    finish(first, :crash)
+    Mesh.await(staying)
+    await_names([start(host, @secret, Lan.stock()) | staying])
+  end
+
+  test "the check before going back fails if nodes only meet by the fallback or by seeds",
+       %{network: network} do
+    [here, there] = hosts = Enum.map(1..2, &Lan.host(network, &1))
+    Enum.each(hosts, &Filter.drop_multicast/1)
+    beams = [child(here, []), child(there, seeds: here.address)]
+    Mesh.await(beams)
+    Enum.each(beams, &Lan.await_heartbeats(&1, 3))
+    refute Enum.any?(beams, &hears_multicast?/1)
+  end
+
   test "copies are no finding, for a node and for a doctor", %{network: network} do
     [one, other] = Enum.map(1..2, &Lan.host(network, &1))
     ours = start(one, @secret, NativeGossip.Strategy)
@@ -118,6 +140,17 @@ defmodule NativeGossip.Cluster.Migration.StockNodesTest do
     Beam.call(beam, :erlang, :spawn, [Inside, :keep_calling, []])
     :ok = Lan.join(beam, config, strategy)
     beam
+  end
+
+  defp child(host, options) do
+    host
+    |> Lan.beam(args: Lan.resolve_flag())
+    |> Lan.child([heartbeat_interval: 200] ++ options ++ @secret)
+  end
+
+  defp hears_multicast?(beam) do
+    [_, wanted] = Regex.run(~r/the status must say `(.+?)`/, File.read!("docs/upgrading.md"))
+    "#{Lan.status(beam)}" =~ wanted
   end
 
   defp finish(beam, :crash), do: Beam.crash(beam)

@@ -5,7 +5,7 @@ defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
-  alias NativeGossip.Dev.Network.{Filter, Host}
+  alias NativeGossip.Dev.Network.{Filter, Host, Interface}
 
   @moduletag :tmp_dir
   @same_port ~w(-kernel inet_dist_listen_min 9100 inet_dist_listen_max 9100)
@@ -94,6 +94,19 @@ defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
     assert dialled(one, other) == {10, 99, 0, 2}
     logged? = &(&1 =~ "connected to :app@room2 at 10.99.0.2")
     Await.until("it is logged", fn -> Enum.join(Lan.lines(one)) end, logged?)
+  end
+
+  test "a peer with two subnets on one interface is dialled at the address in its multicast_if",
+       context do
+    Interface.renumber(context.there, "192.0.2.2")
+    Interface.add_address(context.there)
+    Namespace.ip(context.here.enter, ["route add default via 10.77.0.99"])
+
+    [one, other] =
+      beams = [start(context.here), start(context.there, [], multicast_if: "10.77.0.2")]
+
+    Mesh.await(beams)
+    assert dialled(one, other) == {10, 77, 0, 2}
   end
 
   for {wrong, address} <- [

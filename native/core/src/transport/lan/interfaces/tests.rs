@@ -117,6 +117,15 @@ fn listed_interfaces_are_found_by_name_label_and_address() {
 }
 
 #[test]
+fn of_several_interfaces_with_a_listed_address_the_first_is_chosen() {
+    let found = found(&[("eth0", "10.0.0.1"), ("br0", "10.0.0.1")]);
+    for (wanted, expected) in [("10.0.0.1", "eth0 10.0.0.1"), ("br0", "br0 10.0.0.1")] {
+        let (names, _) = chosen(&listed(&[wanted]), "233.252.1.32", &found, None);
+        assert_eq!(names, [expected]);
+    }
+}
+
+#[test]
 fn a_listed_interface_that_is_missing_is_a_fault_with_its_reason() {
     let wanted = listed(&["eth2", "eth7", "10.7.0.1"]);
     let missing = choose(&wanted, GROUP, &host(), None, None, &mut vec![]).missing;
