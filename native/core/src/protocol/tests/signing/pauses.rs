@@ -1,5 +1,5 @@
 //! A host is paused for so long that its peers give up their connections, while its own node still
-//! lists them. Whichever heartbeat comes first when it resumes, the node must doubt them.
+//! lists them. Whichever heartbeat comes first when it resumes, the node must test them.
 
 use super::*;
 
@@ -81,7 +81,7 @@ fn next_beat(engine: &mut Engine<StdRng>, clock: u64, from: u64) -> (u64, Vec<u8
 }
 
 #[test]
-fn a_heartbeat_that_skips_many_numbers_puts_its_connection_in_doubt() {
+fn a_heartbeat_that_skips_many_numbers_triggers_a_test_of_its_connection() {
     let mut laptop = Resumed::laptop(OLD);
     assert!(matches!(laptop.hear_peer(), Received::Peer(_)));
     assert_eq!(laptop.doubted(), ["b@host"]);
@@ -103,7 +103,7 @@ fn heartbeats_that_were_lost_while_this_host_ran_are_no_sign_of_a_pause() {
 }
 
 #[test]
-fn a_new_incarnation_for_a_proof_puts_all_connections_in_doubt() {
+fn a_new_incarnation_for_a_proof_triggers_a_test_of_all_connections() {
     let mut vm = Resumed::vm(OLD);
     // Our stamp is behind, so the peer answers with a new incarnation, which skips no numbers.
     vm.send_to_peer();
@@ -113,7 +113,7 @@ fn a_new_incarnation_for_a_proof_puts_all_connections_in_doubt() {
 }
 
 #[test]
-fn a_step_of_our_wall_clock_puts_all_connections_in_doubt() {
+fn a_step_of_our_wall_clock_triggers_a_test_of_all_connections() {
     let mut laptop = Resumed::laptop(OLD);
     laptop.send_to_peer();
     assert_eq!(laptop.doubted(), PEERS);
