@@ -1,5 +1,5 @@
 defmodule NativeGossip.Cluster.Repair.ResumeTest do
-  @moduledoc "A host resumes after its peer has given up their connection. No tick times out here."
+  @moduledoc "A host resumes after its peer has given up their connection. Ticks never time out."
   use NativeGossip.Test.LanCase, skip: NativeGossip.Test.Requirement.faketime()
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
