@@ -55,6 +55,12 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
     owner
   end
 
+  defp singleton(beam) do
+    Enum.find(Beam.call(beam, Process, :list, []), fn pid ->
+      Beam.call(beam, :proc_lib, :translate_initial_call, [pid]) == {MyApp.Singleton, :init, 1}
+    end)
+  end
+
   defp saved_after(beam), do: Beam.call(beam, Application, :get_env, [:my_app, :saved_after])
 
   test "without a name, it runs in development and in a release, but not in eval", context do
@@ -94,9 +100,17 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
 
     Beam.call(owner, Process, :exit, [Beam.call(owner, Process, :whereis, [:worker]), :kill])
 
-    # A supervisor would give up at the fourth.
+    # The nodes have started together, so their timers run in step, and one of them may always
+    # find the name taken by another's failing start. So each gets extra checks in between.
     for beam <- beams do
-      failures = fn -> Enum.count(Beam.logs(beam), &(elem(&1, 1) =~ "didn't start")) end
+      singleton = singleton(beam)
+
+      failures = fn ->
+        Beam.call(beam, :erlang, :send, [singleton, :check])
+        Enum.count(Beam.logs(beam), &(elem(&1, 1) =~ "didn't start"))
+      end
+
+      # A supervisor would give up at the fourth.
       Await.until("it has failed often", failures, &(&1 > 4))
     end
 
