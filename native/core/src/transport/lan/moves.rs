@@ -99,18 +99,18 @@ impl Known {
         if self.lost_at.is_some() || !is_same_family || !is_assigned(self.interface.address) {
             return false;
         }
-        let has_lasted = now - lost_at >= SHORT_LOSS;
         let is_same_interface = self.interface.name == old.interface.name;
         if self.since >= lost_at {
-            // This address appeared after the loss. If it is on another interface and in another
-            // subnet, it may belong to an unrelated bridge, so it only counts once the loss has
-            // lasted.
-            return is_same_interface || self.is_in_subnet_of(old) || has_lasted;
+            // This address appeared after the loss. On another interface and in another subnet, it
+            // may belong to an unrelated bridge or VPN.
+            return is_same_interface || self.is_in_subnet_of(old);
         }
         // This address was there before the loss, so it may be a floating address rather than a
-        // successor. It only counts if it was added to the same interface after the old one, and
-        // once the loss has lasted.
-        is_same_interface && self.since > old.since && has_lasted
+        // successor. A successor is added just before the old address goes, unless the host had
+        // only made that one up.
+        let is_successor = self.since > old.since
+            && (lost_at - self.since <= SHORT_LOSS || !is_assigned(old.interface.address));
+        is_same_interface && is_successor && now - lost_at >= SHORT_LOSS
     }
 
     fn is_in_subnet_of(&self, other: &Self) -> bool {
