@@ -2,6 +2,8 @@ defmodule NativeGossip.Repair.TcpInfo do
   @moduledoc false
   # What Linux says about a TCP socket (`TCP_INFO`), and whether its data still moves.
 
+  alias NativeGossip.Otp
+
   @enforce_keys [:retransmits, :probes, :sent_ms, :answered_ms, :timeout_ms]
   defstruct @enforce_keys
 
@@ -49,6 +51,17 @@ defmodule NativeGossip.Repair.TcpInfo do
       value
     else
       {:error, _reason} -> <<>>
+    end
+  end
+
+  @doc "Returns nil if the socket has closed, or if this system doesn't show its progress."
+  @spec read(Otp.socket()) :: t | nil
+  def read(socket) do
+    with {level, option, size} <- option(),
+         {:ok, bytes} <- Otp.raw_option(socket, {level, option}, size) do
+      parse(bytes)
+    else
+      _unknown -> nil
     end
   end
 

@@ -89,7 +89,7 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     Await.until("it has arrived", arrived, &(&1 == {:message_queue_len, 1}))
   end
 
-  test "a child under :kernel_safe_sup stops without being killed, and sets the timeout",
+  test "a child under :kernel_safe_sup stops, and a port that fills later gets a timeout",
        context do
     [one, peer] = beams = Enum.map(1..2, &Lan.room(Lan.host(context.network, &1)))
     Beam.prepare_topology(one)
@@ -105,7 +105,12 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     on_exit(fn -> OsProcess.kill(one.os_pid) end)
     doing = fn -> Beam.call(one, Process, :info, [last, :current_function]) end
     Await.until("ours has stopped", doing, &(&1 == {:current_function, {Process, :sleep, 1}}))
-    assert timeout_ms(one, peer) == 8_000
+    assert timeout_ms(one, peer) == 0
+
+    OsProcess.freeze(peer.os_pid)
+    on_exit(fn -> OsProcess.kill(peer.os_pid) end)
+    Load.flood(one, peer)
+    Await.until("it has a timeout", fn -> timeout_ms(one, peer) end, &(&1 == 8_000))
   end
 
   test "stopping only a topology gives no timeout to a healthy connection", context do
@@ -113,6 +118,28 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     :ok = Beam.call(one, Inside, :stop_application, [])
 
     assert timeout_ms(one, peer) == 0
+  end
+end
+
+defmodule NativeGossip.Cluster.Application.SigtermTest.Paused do
+  use NativeGossip.Test.LanCase
+  use NativeGossip.Cluster.Application.SigtermTest, async: true
+
+  test "a peer that pauses gets the messages that the OS had taken", context do
+    [one, peer] = start(Enum.map(1..2, &Lan.host(context.network, &1)), :tcp, context.tmp_dir)
+    inbox = Beam.call(peer, :erlang, :spawn, [Process, :sleep, [:infinity]])
+    OsProcess.freeze(peer.os_pid)
+    on_exit(fn -> OsProcess.kill(peer.os_pid) end)
+
+    # This is more than the peer's host takes, but less than both hosts together.
+    for _ <- 1..100, do: Beam.call(one, :erlang, :send, [inbox, :binary.copy("x", 4_000)])
+    Load.await_stop(one)
+
+    # Linux would enforce a timeout of 8 s by now.
+    Process.sleep(15_000)
+    OsProcess.signal(peer.os_pid, "CONT")
+    arrived = fn -> Beam.call(peer, Process, :info, [inbox, :message_queue_len]) end
+    Await.until("all have arrived", arrived, &(&1 == {:message_queue_len, 100}))
   end
 end
 
