@@ -126,7 +126,13 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Paused do
   use NativeGossip.Cluster.Application.SigtermTest, async: true
 
   test "a peer that pauses gets the messages that the OS had taken", context do
-    [one, peer] = start(Enum.map(1..2, &Lan.host(context.network, &1)), :tcp, context.tmp_dir)
+    hosts = Enum.map(1..2, &Lan.host(context.network, &1))
+    [one, peer] = beams = start(hosts, :tcp, context.tmp_dir)
+
+    # If a question or an answer of a guard reached the closed socket, that would drop its data.
+    guards = fn -> Beam.call_all(beams, :sys, :get_state, [NativeGossip.Topology.GlobalGuard]) end
+    Await.until("the guards are done", guards, &Enum.all?(&1, fn guard -> guard.done != %{} end))
+
     inbox = Beam.call(peer, :erlang, :spawn, [Process, :sleep, [:infinity]])
     OsProcess.freeze(peer.os_pid)
     on_exit(fn -> OsProcess.kill(peer.os_pid) end)
