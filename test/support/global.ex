@@ -137,20 +137,21 @@ defmodule NativeGossip.Test.Global do
   end
 
   @doc """
-  Takes a lock on all nodes, until `release/1`. With `:global`, it is the one that exchanges and
-  registrations need.
+  Takes a lock, by default on all nodes, until `release/1`. With `:global`, it is the one that
+  exchanges and registrations need.
   """
-  @spec lock(Beam.t(), resource :: term) :: :ok
-  def lock(beam, resource \\ :global) do
-    _holder = Beam.call(beam, Kernel, :spawn, [__MODULE__, :hold_lock, [resource]])
+  @spec lock(Beam.t(), resource :: term, [node] | nil) :: :ok
+  def lock(beam, resource \\ :global, nodes \\ nil) do
+    nodes = nodes || [beam.name | Beam.connected(beam)]
+    _holder = Beam.call(beam, Kernel, :spawn, [__MODULE__, :hold_lock, [resource, nodes]])
     holder = fn -> Beam.call(beam, Process, :whereis, [__MODULE__]) end
     _pid = Await.until("it has the lock", holder, & &1)
     :ok
   end
 
   @doc false
-  @spec hold_lock(term) :: term
-  def hold_lock(resource), do: :global.trans({resource, self()}, &block/0)
+  @spec hold_lock(term, [node]) :: term
+  def hold_lock(resource, nodes), do: :global.trans({resource, self()}, &block/0, nodes)
 
   @doc "A function for name conflicts that keeps the first process, but only after `release/1`."
   @spec slow_resolve(name :: term, pid, pid) :: pid

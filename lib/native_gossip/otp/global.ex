@@ -33,6 +33,9 @@ defmodule NativeGossip.Otp.Global do
   """
   @type hold :: %{locker: pid, monitor: reference}
 
+  @typedoc "Any lock of one process. As in a `hold`, `monitor` is new each time it is taken."
+  @type lock :: %{resource: term, pid: pid, monitor: reference}
+
   @server :global_name_server
 
   # `global` forgets a lost connection when a timer of this length runs out. So the time left on
@@ -186,6 +189,20 @@ defmodule NativeGossip.Otp.Global do
           {pid, monitor} <- holders,
           pid in lockers do
         %{locker: pid, monitor: monitor}
+      end
+    end)
+  end
+
+  @doc "The locks that processes of the node `holder` have on `node`."
+  @spec locks(node, holder :: node) :: [lock]
+  def locks(node, holder) do
+    or_else([], fn ->
+      [table] = ask(node, [{:ets, :tab2list, [:global_locks]}])
+
+      for {resource, _requester, holders} <- table,
+          {pid, monitor} <- holders,
+          node(pid) == holder do
+        %{resource: resource, pid: pid, monitor: monitor}
       end
     end)
   end

@@ -20,13 +20,16 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   # locks that they hold on each other. If this many don't help, more won't either.
   @max_repairs 3
 
-  # `same` counts the looks in a row that saw the `stall`.
+  # `same` counts the looks in a row that saw the `stall`. `locked?` is true while the repair of
+  # that stall waits for a lock's release.
   @enforce_keys [:peer, :guard]
-  defstruct @enforce_keys ++ [guarded?: false, looks: 0, stall: nil, same: 0, repairs: 0]
+  defstruct @enforce_keys ++
+              [guarded?: false, looks: 0, stall: nil, same: 0, locked?: false, repairs: 0]
 
   @doc """
   The caller gets `{ExchangeWatcher, pid, peer, :unfinished}` after each look that finds the
-  exchange unfinished, and the same with `:done` at the end.
+  exchange unfinished, or `:locked` if the repair waits for a lock's release. At the end, it gets
+  the same with `:done`.
   """
   @spec start_link(peer :: node) :: pid
   def start_link(peer) do
@@ -64,17 +67,17 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   defp examine(watcher, side) do
     # `progress/2` may wait forever for a peer that doesn't answer. So tell the guard beforehand
     # that the exchange is unfinished.
-    _ = if side.state != :done, do: report(watcher, :unfinished)
+    _ = if side.state != :done, do: report_unfinished(watcher)
 
     case progress(watcher, side) do
       :done ->
         :ok
 
       :working ->
-        watcher |> report(:unfinished) |> note(nil) |> watch_again()
+        watcher |> note(nil) |> report_unfinished() |> watch_again()
 
       {:stalled, stall} ->
-        watcher |> report(:unfinished) |> note(stall) |> repair() |> watch_again()
+        watcher |> note(stall) |> report_unfinished() |> repair() |> watch_again()
     end
   end
 
@@ -106,6 +109,9 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
 
   defp ask(watcher, side), do: NameExchange.progress(watcher.peer, side, watcher.stall)
 
+  defp report_unfinished(watcher),
+    do: report(watcher, if(watcher.locked?, do: :locked, else: :unfinished))
+
   defp report(watcher, news) do
     send(watcher.guard, {__MODULE__, self(), watcher.peer, news})
     watcher
@@ -115,14 +121,16 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
     %{watcher | stall: stall, same: watcher.same + 1}
   end
 
-  defp note(watcher, stall), do: %{watcher | stall: stall, same: 1}
+  defp note(watcher, stall), do: %{watcher | stall: stall, same: 1, locked?: false}
 
   defp repair(watcher) do
-    if due?(watcher) and NameExchange.restart(watcher.peer, watcher.stall) do
-      Reporter.report_global({:global_repaired, %{node: watcher.peer}})
-      %{watcher | stall: nil, repairs: watcher.repairs + 1}
-    else
-      watcher
+    case due?(watcher) && NameExchange.restart(watcher.peer, watcher.stall) do
+      :restarted ->
+        Reporter.report_global({:global_repaired, %{node: watcher.peer}})
+        %{watcher | stall: nil, locked?: false, repairs: watcher.repairs + 1}
+
+      outcome ->
+        %{watcher | locked?: outcome == :locked}
     end
   end
 

@@ -33,6 +33,9 @@ defmodule NativeGossip.Repair.NameExchange do
 
   @type progress :: :done | :working | {:stalled, stall}
 
+  # Other nodes take this lock before a repair, whatever their version, so it must not change.
+  @repair_lock NativeGossip.Repair.NameExchange
+
   # In ms.
   @answer_timeout 1_000
   @poll_ms 10
@@ -185,38 +188,62 @@ defmodule NativeGossip.Repair.NameExchange do
   end
 
   @doc """
-  Restarts a stalled exchange if it can finish now, and returns whether it did. The restart has a
-  cost: the two nodes lack each other's names for about a second, and lose the locks that they
-  hold on each other.
+  Restarts a stalled exchange if it can finish now. The restart has a cost: the two nodes lack each
+  other's names for about a second, and lose the locks that they hold on each other. If that would
+  free a lock for a second process, nothing is done, and the result is `:locked`.
 
   The exchange can only finish if all nodes answer, and if it gets the lock on all of them.
   `global` only tries for that lock once a second, so frequent registrations could keep it out.
   This function therefore takes the lock first, and holds it on all other nodes for the exchange
   to share.
   """
-  @spec restart(node, stall) :: boolean
+  @spec restart(node, stall) :: :restarted | :locked | :postponed
   def restart(peer, stall) do
-    # If both ends restarted at once, each would keep cancelling the other's handshake. So they
-    # share a lock on one of them.
-    restart = fn -> take_lock(stall.lock, @lock_tries) and restart_locked(peer, stall) end
+    cond do
+      silent(peer) != [] -> :postponed
+      would_free_lock?(peer) -> :locked
+      true -> if restart_alone(peer, stall) == true, do: :restarted, else: :postponed
+    end
+  end
 
-    silent(peer) == [] and
-      :global.trans({__MODULE__, self()}, restart, [min(node(), peer)], 0) == true
+  # If both ends restarted at once, each would keep cancelling the other's handshake. So they share
+  # a lock on one of them.
+  defp restart_alone(peer, stall) do
+    restart = fn -> take_lock(stall.lock, @lock_tries) and restart_locked(peer, stall) end
+    :global.trans({@repair_lock, self()}, restart, [min(node(), peer)], 0)
   end
 
   defp restart_locked(peer, %{ends: [{_, id_here}, {_, id_there}] = ends, lock: lock} = stall) do
     # Check again now that we have the lock. Its previous holder may have been another exchange,
     # which introduced the two nodes to each other and so ended the stall.
-    stalled? = match?({:stalled, %{ends: ^ends}}, progress(peer, our_side(peer), stall))
+    restart? =
+      match?({:stalled, %{ends: ^ends}}, progress(peer, our_side(peer), stall)) and
+        not would_free_lock?(peer)
 
-    if stalled? do
+    if restart? do
       true = :global.del_lock(lock, [node(), peer])
       :ok = Global.restart_exchange(peer, id_here, id_there)
       await_end(peer, @exchange_polls)
     end
 
     true = :global.del_lock(lock)
-    stalled?
+    restart?
+  end
+
+  defp would_free_lock?(peer), do: holds_only_on?(node(), peer) or holds_only_on?(peer, node())
+
+  # A lock that the holder also has on its own node survives the restart there. Locks are taken and
+  # released node by node, so one only counts if it is on `other` both before and after the look at
+  # the holder's node. The locks of `global` itself and of this repair guard nothing of the user's.
+  defp holds_only_on?(holder, other) do
+    [before, own, later] = for node <- [other, holder, other], do: Global.locks(node, holder)
+    own = MapSet.new(own, &{&1.resource, &1.pid})
+
+    MapSet.new(before)
+    |> MapSet.intersection(MapSet.new(later))
+    |> Enum.any?(
+      &(&1.resource not in [:global, @repair_lock] and {&1.resource, &1.pid} not in own)
+    )
   end
 
   defp take_lock(_lock, 0), do: false

@@ -76,7 +76,7 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Repairs do
     assert owner(b, :singleton) == a.name
   end
 
-  test "a repair leaves one singleton, and costs locks but no connection", %{epmd: epmd} do
+  test "a repair leaves one singleton, and keeps connections and default locks", %{epmd: epmd} do
     [a, b, c] = beams = for name <- ~w(a b c), do: start(epmd, name)
     Enum.each([b, c], &connect(a, &1))
     await_sync(beams)
@@ -196,7 +196,7 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Busy do
         {beam, [peer, stall]}
       end
 
-    assert false in Beam.call_all(beams, NameExchange, :restart, &arguments[&1])
+    assert :postponed in Beam.call_all(beams, NameExchange, :restart, &arguments[&1])
     guard(a)
     assert await_owner(beams, :singleton) == [b.name]
   end
@@ -299,6 +299,32 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Stuck do
     release(a)
     assert await_owner(beams, :singleton) == [b.name]
     Await.until("it is over", fn -> Lan.warnings(a) end, &(:global_stuck not in &1))
+  end
+end
+
+defmodule NativeGossip.Repair.GlobalGuardTest.HeldLock do
+  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
+
+  for side <- [:guard, :peer] do
+    test "a repair waits for a lock that the #{side} holds only on the other node", %{epmd: epmd} do
+      [a, b] = beams = for name <- ~w(a b), do: start(epmd, name)
+      [holder, other] = if unquote(side == :guard), do: [a, b], else: [b, a]
+      connect(a, b)
+      await_sync(beams)
+      :yes = register(b, :singleton)
+
+      forget(a, b)
+      lock(holder, :resource, [other.name])
+      guard(a)
+      log = fn -> Enum.join(Lan.lines(a, :warning), "\n") end
+      assert Await.until("it warns", log, &(&1 != "")) =~ ~r/^\[global_stuck\].*releases a lock/
+      assert :global_stuck in Lan.warnings(a)
+      refute Beam.call(other, :global, :set_lock, [{:resource, :another}, [other.name], 0])
+
+      release(holder)
+      assert await_owner(beams, :singleton) == [b.name]
+      Await.until("it is over", fn -> Lan.warnings(a) end, &(:global_stuck not in &1))
+    end
   end
 end
 
