@@ -30,7 +30,7 @@ defmodule NativeGossip.Dev.Beam do
   Starts a node with the calling VM's code; it ends with the calling process.
 
   Options: `:name` (`"n1@10.77.0.1"`, or a short one, `"n1@host"`; without it the node is not
-  alive), `:cookie` (`"native_gossip"`), `:enter`, a command line in front of it, as that of
+  alive), `:cookie` (`"native_gossip"`; nil for no flag), `:enter`, a command line in front of it, as that of
   `nsenter`, `:epmd_port`, `:args`, more arguments for `erl`, `:env`, more of its environment,
   `:applications` to start, `:stderr`, a file for its standard error (ours).
   """
@@ -192,10 +192,10 @@ defmodule NativeGossip.Dev.Beam do
 
   defp arguments(name, options) do
     named = if name, do: [if(name =~ ~r/@.*\./, do: "-name", else: "-sname"), name], else: []
-    cookie = ["-setcookie", Keyword.get(options, :cookie, "native_gossip")]
+    cookie = Keyword.get(options, :cookie, "native_gossip")
 
     named ++
-      cookie ++
+      if(cookie, do: ["-setcookie", cookie], else: []) ++
       ~w(-start_epmd false) ++
       @quiet ++ code_paths() ++ Keyword.get(options, :args, [])
   end

@@ -7,7 +7,7 @@ defmodule NativeGossip.Diagnosis.Prober do
 
   alias NativeGossip.{Peer, Probe}
   alias NativeGossip.Diagnosis.{Causes, Snapshot, StatusRules}
-  alias NativeGossip.Topology.{Entry, Reporter, Throttle}
+  alias NativeGossip.Topology.{Cookie, Entry, Reporter, Throttle}
 
   # A probe that finds no cause is repeated after this time. By then, the next attempt may have
   # succeeded, or Erlang may have given its reason.
@@ -69,7 +69,8 @@ defmodule NativeGossip.Diagnosis.Prober do
   # if `Witness` has recorded a failed attempt. That record shows either that Erlang did dial the
   # node, or that `connect` crashed, which a probe also reports.
   defp dialled_by_erlang?(entry, name) do
-    Entry.uses_erlang?(entry) or Causes.get(name, :attempt) != nil
+    (Entry.uses_erlang?(entry) or Causes.get(name, :attempt) != nil) and
+      not Cookie.withheld?(entry, name)
   end
 
   # The peer may connect or restart during the probe, so its problem is looked up before and

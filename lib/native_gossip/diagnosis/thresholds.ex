@@ -1,7 +1,7 @@
 defmodule NativeGossip.Diagnosis.Thresholds do
   @moduledoc false
-  # When a peer counts as silent, and when a link counts as lossy. These are copies of the Rust
-  # core's thresholds (in `Silence` and `Link`). They are for data that the core doesn't judge
+  # When a peer counts as silent, when a link counts as lossy, and how many findings are listed.
+  # These are copies of the Rust core's thresholds. They are for data that the core doesn't judge
   # itself, such as what other nodes report.
 
   @silent_intervals 6
@@ -20,6 +20,10 @@ defmodule NativeGossip.Diagnosis.Thresholds do
   def recent?(ago_ms, interval_ms) do
     ago_ms <= max(@shortest_silence_ms, @silent_intervals * interval_ms)
   end
+
+  @doc "The most findings with one code."
+  @spec max_findings() :: 32
+  def max_findings, do: 32
 
   @spec lossy?(loss) :: boolean
   def lossy?(%{received: received, missing: missing})

@@ -5,7 +5,7 @@ defmodule NativeGossip.Topology.Connections do
   # of the strategy's state. The strategy traps exits, and passes unknown messages to `handle/2`.
 
   alias NativeGossip.Native
-  alias NativeGossip.Topology.{Connector, Entry}
+  alias NativeGossip.Topology.{Connector, Cookie, Entry}
 
   # libcluster's defaults.
   @list_nodes {:erlang, :nodes, [:connected]}
@@ -47,13 +47,18 @@ defmodule NativeGossip.Topology.Connections do
     Enum.reduce(Node.list(:connected), connections, &handle(&2, {:nodeup, &1, []}))
   end
 
-  @doc "Runs `connect` in a task, unless the node is connected already."
+  @doc "Runs `connect` in a task, unless the node is connected already, or must not be dialled."
   @spec attempt(t, node, Connector.connect()) :: t
   def attempt(%__MODULE__{entry: entry} = connections, node, connect) do
-    if default_list_nodes?(entry) and node in Node.list(:connected) do
-      report(connections, node, :watched)
-    else
-      %{connections | connector: Connector.start(connections.connector, node, connect)}
+    cond do
+      default_list_nodes?(entry) and node in Node.list(:connected) ->
+        report(connections, node, :watched)
+
+      Cookie.withheld?(entry, node) ->
+        report(connections, node, :unreachable)
+
+      true ->
+        %{connections | connector: Connector.start(connections.connector, node, connect)}
     end
   rescue
     # The VM has no room for another process.

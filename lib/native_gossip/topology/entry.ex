@@ -87,6 +87,11 @@ defmodule NativeGossip.Topology.Entry do
     )
   end
 
+  @doc "Whether the topology's `connect` is Erlang's own, which dials every node that it gets."
+  @spec connects_by_erlang?(t) :: boolean
+  def connects_by_erlang?(%__MODULE__{cluster: cluster}),
+    do: elem(cluster.connect, 0) in [:net_kernel, Node]
+
   @doc "The addresses that a peer's heartbeats come from. There are none if it isn't heard."
   @spec sources(t, name :: String.t()) :: [:inet.ip_address()]
   def sources(entry, name) do

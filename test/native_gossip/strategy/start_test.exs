@@ -6,7 +6,7 @@ defmodule NativeGossip.Strategy.StartTest do
   alias NativeGossip.Events
   alias NativeGossip.Test.{ReferencePeer, Topology}
 
-  test "a generated cookie gets one warning, unless signatures are required",
+  test "a generated cookie that is sent gets one warning, unless signatures are required",
        %{port: port} do
     cookie = :erlang.get_cookie()
     on_exit(fn -> :erlang.set_cookie(cookie) end)

@@ -1,0 +1,92 @@
+defmodule NativeGossip.Topology.Cookie do
+  @moduledoc false
+  # Keeps a cookie that Erlang has generated from strangers.
+  #
+  # Such a cookie has twenty letters, but only about 27 bits of entropy (auth.erl). A node that
+  # dials sends a digest of its cookie. So anyone who can forge a heartbeat can get that digest,
+  # and then find the cookie by brute force offline. Without a secret, any host can forge one, so
+  # the cookie is then *withheld* from other hosts: they aren't dialled.
+  #
+  # This module avoids `Node`, which the application's tests may mock.
+
+  alias NativeGossip.{Native, Otp}
+  alias NativeGossip.Topology.{Directory, Distribution, Entry}
+  alias NativeGossip.Util.{Address, NodeName}
+
+  @doc "Whether this topology must not dial the node."
+  @spec withheld?(Entry.t(), node | String.t()) :: boolean
+  def withheld?(entry, node) do
+    guards?(entry) and generated?(cookie_for(node)) and not this_host?(NodeName.host(node))
+  end
+
+  @doc "Whether the node is heard, but only by topologies that must not dial it."
+  @spec withheld_by_all?(node | String.t()) :: boolean
+  def withheld_by_all?(node) do
+    hearing = Enum.filter(Directory.all(), &Native.place(&1.native, "#{node}"))
+    hearing != [] and Enum.all?(hearing, &withheld?(&1, node))
+  end
+
+  @doc """
+  Whether the topology doesn't dial the node, and no other one does that instead, as while a secret
+  is being added.
+  """
+  @spec keeps_out?(Entry.t(), node | String.t()) :: boolean
+  def keeps_out?(entry, node), do: withheld?(entry, node) and withheld_by_all?(node)
+
+  @doc "Whether this node's cookie looks generated, and the topology still sends it to any host."
+  @spec weak_and_sent?(Entry.t()) :: boolean
+  def weak_and_sent?(entry) do
+    cookie = :erlang.get_cookie()
+    looks_generated?(cookie) and not (guards?(entry) and generated?(cookie))
+  end
+
+  @doc """
+  Whether the VM got several cookies by `-setcookie`. Erlang then ignores them all, even equal
+  ones, and takes the generated one.
+  """
+  @spec flags_cancel?() :: boolean
+  def flags_cancel?, do: own_flags(flags()) > 1
+
+  defp guards?(entry), do: entry.heartbeat_form == :plain and Entry.connects_by_erlang?(entry)
+
+  # A cookie that the user has passed is meant for a cluster, wherever it once came from.
+  defp generated?(cookie), do: looks_generated?(cookie) and not passed?(cookie, flags())
+
+  defp looks_generated?(cookie), do: Atom.to_string(cookie) =~ ~r/\A[A-Z]{20}\z/
+
+  defp passed?(cookie, flags),
+    do: own_flags(flags) == 1 or Enum.any?(flags, &(Atom.to_charlist(cookie) in &1))
+
+  # The flag has another form, `-setcookie NODE COOKIE`, which only applies to one peer.
+  defp own_flags(flags), do: Enum.count(flags, &match?([_cookie], &1))
+
+  defp flags do
+    case :init.get_argument(:setcookie) do
+      {:ok, flags} -> flags
+      :error -> []
+    end
+  end
+
+  # The process that has the cookies ends when the distribution stops.
+  defp cookie_for(name) do
+    Otp.or_else(:nocookie, fn -> :erlang.get_cookie(NodeName.existing_atom(name) || node()) end)
+  end
+
+  # A stranger may control the DNS records of the name that it announces, so this asks no DNS.
+  defp this_host?(host) do
+    {:ok, short_name} = :inet.gethostname()
+    own_names = ["localhost", short_name, :net_adm.localhost(), NodeName.host(node())]
+
+    String.downcase(host) in Enum.map(own_names, &String.downcase("#{&1}")) or
+      only_local?(addresses(host))
+  end
+
+  defp only_local?(addresses), do: addresses != [] and Enum.all?(addresses, &Address.local?/1)
+
+  defp addresses(host) do
+    case Address.parse(host, &:inet.parse_strict_address/1) do
+      {:ok, address} -> [address]
+      :error -> Otp.in_hosts_file(host, elem(Distribution.carrier(), 0))
+    end
+  end
+end
