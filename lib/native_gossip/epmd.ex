@@ -4,9 +4,10 @@ defmodule NativeGossip.Epmd do
   `NativeGossip.Strategy`.
 
   A peer is dialled at the address of its name, or else at one that its signed heartbeats come
-  from, on the port that they name. If Erlang can't find a node that isn't heard, connected nodes
-  are asked for its address. See [names without DNS](configuration.md#names-without-dns). No
-  other name lookup in the VM changes.
+  from, on the port that they name. A name that leads
+  [into a VPN](configuration.md#keeping-connections-inside-a-vpn) is the exception. If
+  Erlang can't find a node that isn't heard, connected nodes are asked for its address. See
+  [names without DNS](configuration.md#names-without-dns). No other name lookup in the VM changes.
 
   Since OTP 27.2, the option is enough. Earlier releases need this VM flag, for example in
   `rel/vm.args.eex`:

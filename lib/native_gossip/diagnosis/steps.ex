@@ -5,7 +5,7 @@ defmodule NativeGossip.Diagnosis.Steps do
   # facts of the probe so far. A *walk* takes the steps in order, and stops at the first obstacle.
 
   alias NativeGossip.Diagnosis.{Dialling, Evidence, Handshake, PortLookup}
-  alias NativeGossip.Resolve.{Dialler, Route}
+  alias NativeGossip.Resolve.{Dialler, Vpn}
   alias NativeGossip.Topology.{Deadline, Directory, Distribution}
   alias NativeGossip.Util.Address
 
@@ -62,16 +62,18 @@ defmodule NativeGossip.Diagnosis.Steps do
   ## A node that `resolve` has a place for
 
   defp walk_by_place(node, dialling, facts, target, place) do
-    case candidates(target, place) do
-      [] -> walk_without_candidates(node, dialling, facts, target, place)
-      candidates -> walk_each(node, dialling, facts, candidates)
-    end
-  end
+    case Dialler.candidates(target, place, facts.timeout_ms) do
+      {{:ok, named}, candidates} ->
+        walk_each(node, dialling, facts, Enum.uniq(candidates ++ [{named, :epmd}]))
 
-  defp candidates(target, place) do
-    named = Dialler.named_address(target)
-    by_erlang = if named, do: [{named, :epmd}], else: []
-    Enum.uniq(Route.candidates(named, place, target.family) ++ by_erlang)
+      {{:error, reason} = lookup, []} ->
+        if Vpn.awaits_name?(facts.host, target.family, lookup),
+          do: {:name_unresolved, %{facts | reason: reason}},
+          else: walk_without_candidates(node, dialling, facts, target, place)
+
+      {_unresolved, candidates} ->
+        walk_each(node, dialling, facts, candidates)
+    end
   end
 
   defp walk_each(node, dialling, facts, candidates) do

@@ -24,7 +24,7 @@ defmodule NativeGossip.Resolve.Dialler do
   #     strategy's attempts to connect has failed.
 
   alias NativeGossip.{Native, Otp}
-  alias NativeGossip.Resolve.{Hearsay, Route}
+  alias NativeGossip.Resolve.{Hearsay, Route, Vpn}
   alias NativeGossip.Topology.{Deadline, Directory, Distribution, Entry}
   alias NativeGossip.Util.Address
 
@@ -63,7 +63,11 @@ defmodule NativeGossip.Resolve.Dialler do
   or it cuts the healthy nodes apart.
   """
   @spec enable() :: :ok
-  def enable, do: if(enabled?(), do: :ok, else: :persistent_term.put(__MODULE__, true))
+  def enable do
+    # Loading a module needs a process of normal priority, for which a dial must not wait.
+    :ok = :code.ensure_modules_loaded([Hearsay, Route, Vpn])
+    if enabled?(), do: :ok, else: :persistent_term.put(__MODULE__, true)
+  end
 
   @spec enabled?() :: boolean
   def enabled?, do: :persistent_term.get(__MODULE__, false)
@@ -93,9 +97,26 @@ defmodule NativeGossip.Resolve.Dialler do
   # with proven addresses.
   defp rank(place), do: {place.gone, place.addresses == []}
 
-  @doc "The address of the node's name, or nil if it doesn't resolve soon."
-  @spec named_address(t) :: :inet.ip_address() | nil
-  def named_address(target), do: target |> look_up() |> address_or_nil()
+  @doc """
+  Resolves the node's name as a dial does. Returns the result, and the candidates that it leaves
+  of a place. A slow name is only awaited if `Vpn` asks for that, and then for up to `patience`.
+  """
+  @spec candidates(t, Native.place(), patience :: timeout) :: {Vpn.lookup(), [Route.candidate()]}
+  def candidates(target, place, patience),
+    do: candidates(target, place, look_up(target), patience)
+
+  defp candidates(%{family: family} = target, place, lookup, patience) do
+    host = List.to_string(target.host)
+
+    # A name server that is down also ends with `:nxdomain`, so only an address counts after that.
+    lookup =
+      if Vpn.awaits_name?(host, family, lookup),
+        do: with({:error, _reason} <- resolve(target, patience), do: lookup),
+        else: lookup
+
+    place = Vpn.confine(place, host, family, lookup)
+    {lookup, Route.candidates(address_or_nil(lookup), place, family)}
+  end
 
   defp look_up(target), do: resolve(target, @lookup_timeout)
 
@@ -226,7 +247,7 @@ defmodule NativeGossip.Resolve.Dialler do
   # way gets a further head start, unless it can't succeed because the host name doesn't exist.
   defp by_heartbeats(target, place, lookup, accepted) do
     if place.gone and lookup != {:error, :nxdomain}, do: let_erlang_lead()
-    by_place(target, place, address_or_nil(lookup), accepted)
+    by_place(target, place, lookup, accepted)
   end
 
   # Erlang's way depends on processes of normal priority, which are slow to run on an overloaded
@@ -239,8 +260,9 @@ defmodule NativeGossip.Resolve.Dialler do
     Process.sleep(@way_head_start)
   end
 
-  defp by_place(target, place, named, accepted) do
-    candidates = named |> Route.candidates(place, target.family) |> Route.demote(accepted, place)
+  defp by_place(target, place, lookup, accepted) do
+    {_lookup, candidates} = candidates(target, place, lookup, :infinity)
+    candidates = Route.demote(candidates, accepted, place)
     checks = for candidate <- candidates, do: fn -> check(candidate, target) end
     Deadline.first(checks, @address_head_start, checks_timeout(place, candidates))
   end
@@ -275,7 +297,7 @@ defmodule NativeGossip.Resolve.Dialler do
   defp by_new_heartbeat(target) do
     case heard(target) do
       {_entry, %{gone: false} = place} ->
-        sure_or(target, place, &by_place(target, place, address_or_nil(&1), nil))
+        sure_or(target, place, &by_place(target, place, &1, nil))
 
       _unheard_or_gone ->
         {:error, :unheard}
@@ -283,7 +305,7 @@ defmodule NativeGossip.Resolve.Dialler do
   end
 
   defp by_hearsay(target) do
-    Hearsay.ask(node_name(target), &by_place(target, &1, named_address(target), nil))
+    Hearsay.ask(node_name(target), &by_place(target, &1, look_up(target), nil))
   end
 
   ## Checks

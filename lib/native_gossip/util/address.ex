@@ -101,6 +101,21 @@ defmodule NativeGossip.Util.Address do
   @spec link_local?(:inet.ip_address()) :: boolean
   def link_local?(address), do: elem(address, 0) in 0xFE80..0xFEBF
 
+  @doc """
+  Whether an address is in a range for private networks, including the one that carriers and VPNs
+  share (RFC 6598).
+
+      iex> addresses = [{10, 0, 0, 5}, {100, 64, 0, 5}, {172, 32, 0, 5}, {192, 0, 2, 5}]
+      iex> Enum.map(addresses, &NativeGossip.Util.Address.private?/1)
+      [true, true, false, false]
+  """
+  @spec private?(:inet.ip_address()) :: boolean
+  def private?({10, _, _, _}), do: true
+  def private?({100, second, _, _}), do: second in 64..127
+  def private?({172, second, _, _}), do: second in 16..31
+  def private?({192, second, _, _}), do: second == 168
+  def private?(address), do: elem(address, 0) in 0xFC00..0xFDFF
+
   @doc "Whether an address belongs to this host."
   @spec local?(:inet.ip_address()) :: boolean
   def local?(address), do: loopback?(address) or only_local([address]) != []
@@ -122,18 +137,28 @@ defmodule NativeGossip.Util.Address do
 
   @doc "Whether an IPv4 address is in a subnet of this host."
   @spec on_link?(:inet.ip_address()) :: boolean
-  def on_link?({_, _, _, _} = address) do
-    Enum.any?(subnets(), fn {ours, mask} -> network(ours, mask) == network(address, mask) end)
+  def on_link?(address), do: family(address) == :inet and subnet(address) != nil
+
+  @doc """
+  Whether two addresses are in the same subnet of this host. If subnets overlap, an address belongs
+  to the smallest, as it does for routing.
+  """
+  @spec same_subnet?(:inet.ip_address(), :inet.ip_address()) :: boolean
+  def same_subnet?(one, other) do
+    subnet = subnet(one)
+    subnet != nil and subnet == subnet(other)
   end
 
-  def on_link?(_ipv6), do: false
-
   # The properties of an interface list each address directly before its netmask.
-  defp subnets do
-    for {_name, properties} <- getifaddrs(),
-        [addr: {_, _, _, _} = address, netmask: mask] <- Enum.chunk_every(properties, 2, 1) do
-      {address, mask}
-    end
+  defp subnet(address) do
+    subnets =
+      for {_name, properties} <- getifaddrs(),
+          [addr: ours, netmask: mask] <- Enum.chunk_every(properties, 2, 1),
+          family(ours) == family(address) and network(ours, mask) == network(address, mask) do
+        {mask, network(ours, mask)}
+      end
+
+    Enum.max(subnets, fn -> nil end)
   end
 
   defp network(address, mask) do
