@@ -68,6 +68,10 @@ defmodule NativeGossip.Test.Topology do
     :ok
   end
 
+  @doc "A custom `connect` that does what Erlang's own does."
+  @spec dial(node) :: boolean | :ignored
+  def dial(node), do: Node.connect(node)
+
   @doc "A `connect` that takes its time, and fails for every other name."
   @spec pretend(node) :: boolean
   def pretend(node) do

@@ -2,10 +2,12 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   @moduledoc false
   # Implements `NativeGossip.check!/2`. It only reads the state of this node.
 
-  alias NativeGossip.Diagnosis.{HeldStart, Snapshot, StatusRules, Thresholds}
+  alias NativeGossip.{Otp, Probe}
+  alias NativeGossip.Diagnosis.{Causes, HeldStart, Snapshot, StatusRules, Thresholds}
   alias NativeGossip.Options.{Arguments, Redacted, Type}
-  alias NativeGossip.Topology.{Deadline, Directory, Setup}
-  alias NativeGossip.Util.Clock
+  alias NativeGossip.Output.Words
+  alias NativeGossip.Topology.{Deadline, Directory, Entry, Setup}
+  alias NativeGossip.Util.{Clock, NodeName}
 
   # The pause between two attempts, in ms. Each attempt takes a snapshot, which briefly interrupts
   # the process that handles packets.
@@ -39,20 +41,23 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   end
 
   defp retry!(application, topology, deadline) do
-    with {:error, reason} <- judge(application, best_snapshot(topology)) do
+    with {:error, reason} <- judge(application, snapshots(topology)) do
       if Clock.now() >= deadline, do: raise(reason)
       Process.sleep(min(@pause, max(deadline - Clock.now(), 0)))
       retry!(application, topology, deadline)
     end
   end
 
-  # One topology that has joined is enough. In a round that changes a label, the first host only
-  # joins through the old one.
-  defp best_snapshot(wanted) do
+  defp snapshots(wanted) do
     case Enum.filter(Directory.all(), &(wanted in [nil, &1.topology, &1.strategy])) do
-      [] -> snapshot(wanted || :lan)
-      entries -> entries |> Enum.map(&Snapshot.take(&1, :causes)) |> Enum.min_by(&rank/1)
+      [] -> [snapshot(wanted || :lan)]
+      entries -> Enum.map(entries, &take/1)
     end
+  end
+
+  defp take(entry) do
+    with {:ok, snapshot} <- Snapshot.take(entry, :causes),
+         do: {:ok, Map.put(snapshot, :dials_all?, Entry.connects_by_erlang?(entry))}
   end
 
   # If none has joined, the one that has come furthest has the most telling error.
@@ -67,13 +72,21 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   end
 
   defp snapshot(topology) do
-    Snapshot.take(Directory.find!(topology), :causes)
+    take(Directory.find!(topology))
   rescue
     not_running in ArgumentError -> {:error, not_running}
   end
 
-  defp judge(application, snapshot) do
-    with :ok <- check_started(application, snapshot), do: check_joined(snapshot)
+  # One topology that has joined is enough. In a round that changes a label, the first host only
+  # joins through the old one.
+  defp judge(application, snapshots) do
+    best = Enum.min_by(snapshots, &rank/1)
+    active = for {:ok, %{status: %{draining: false}} = snapshot} <- snapshots, do: snapshot
+
+    with :ok <- check_started(application, best),
+         :ok <- Enum.find_value(active, :ok, &(missing_secret(&1) || missing_peers(&1))) do
+      check_joined(best)
+    end
   end
 
   defp check_started(application, snapshot) do
@@ -101,6 +114,43 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
       {[held | _], {:ok, %{status: status}}} -> [held | causes(status)]
       {[held | _], {:error, exception}} -> [held, exception.message]
     end
+  end
+
+  # Nodes that share a host find each other without the secret, so they look joined. While a secret
+  # is being added, the old child runs beside a new one that has it.
+  defp missing_secret(%{status: status}) do
+    finding = Enum.find(status.findings, &match?(%{code: :local_only, level: :warning}, &1))
+
+    if finding && Enum.all?(Directory.all(), &(&1.heartbeat_form == :plain)),
+      do: {:error, join(["topology #{inspect(status.topology)} lacks its secret", finding])}
+  end
+
+  # `global` keeps cutting off a node that can't connect to one of the cluster's nodes. A custom
+  # `connect` may leave nodes out on purpose, and so may a node with `connect_all false`.
+  defp missing_peers(%{status: status} = snapshot) do
+    names = for peer <- snapshot.peers, missing?(peer, snapshot), do: peer.name
+
+    if names != [] and snapshot.dials_all? and Otp.Global.takes_part?(node()) do
+      others = Words.list(names, &Words.node_name/1)
+      problem = "topology #{inspect(status.topology)} hears #{others}, but isn't connected there"
+      {:error, join([problem | causes(status)])}
+    end
+  end
+
+  # Anyone can send unsigned heartbeats, so a stranger's mustn't fail a deploy.
+  defp missing?(peer, %{status: status, setup: setup}) do
+    peer.heartbeat_form in [:sealed, :signed] and
+      peer.state not in [:connected, :leaving, :left, :down] and
+      Thresholds.recent?(peer.heard_ms, status.interval_ms) and not other_cluster?(peer, setup)
+  end
+
+  # A node with another cookie or another kind of name joins none of this cluster's nodes, so it
+  # causes no cuts. Both show without a probe too.
+  defp other_cluster?(peer, setup) do
+    domain = if setup.name_kind == :long, do: :longnames, else: :shortnames
+
+    peer.cause == :cookie or match?({:cookie, _said}, Causes.last_attempt(peer.name)) or
+      not Probe.fits?(domain, NodeName.host(peer.name))
   end
 
   defp check_joined({:error, exception}), do: {:error, exception.message}

@@ -1,0 +1,70 @@
+defmodule NativeGossip.Cluster.Diagnosis.DeployCheckTest do
+  @moduledoc "`NativeGossip.check!/2` on a node that has a peer, but may not have its cluster."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
+  alias NativeGossip.Dev.Network.Filter
+
+  @no_cuts ~w(-kernel prevent_overlapping_partitions false)
+
+  defp check(beam) do
+    Beam.call(beam, NativeGossip, :check!, [:logger, [timeout: 0]])
+  rescue
+    error in RuntimeError -> error.message
+  end
+
+  defp await_heard(beam, count) do
+    peers = fn -> Beam.call(beam, NativeGossip, :peers, [:lan]) end
+    Await.until("it hears all", peers, &(length(&1) == count))
+  end
+
+  # The first node reaches the second, but not the third.
+  defp start_blocked(network, args, options) do
+    [here, _second, blocked] = hosts = Enum.map(1..3, &Lan.host(network, &1))
+    Filter.block_tcp(here, blocked)
+    [one, two, _] = beams = for host <- hosts, do: Lan.child(Lan.beam(host, args: args), options)
+    Await.until("it has a peer", fn -> Beam.connected(one) end, &(&1 == [two.name]))
+    await_heard(one, 2)
+    {here, beams}
+  end
+
+  test "it fails while a peer is heard but not connected, and names it", %{network: network} do
+    {here, [one, _two, blocked] = beams} = start_blocked(network, @no_cuts, [])
+    assert check(one) =~ "hears #{inspect(blocked.name)}, but isn't connected"
+
+    Filter.clear(here)
+    Mesh.await(beams)
+    Await.until("it passes", fn -> check(one) end, &(&1 == :ok))
+  end
+
+  for {setting, args, options} <- [
+        {"connect_all false", ~w(-connect_all false), []},
+        {"a custom connect", @no_cuts, [connect: {NativeGossip.Test.Topology, :dial, []}]}
+      ] do
+    test "with #{setting}, one peer is enough", %{network: network} do
+      {_here, [one | _]} = start_blocked(network, unquote(args), unquote(Macro.escape(options)))
+      Await.until("it passes", fn -> check(one) end, &(&1 == :ok))
+    end
+  end
+
+  test "it ignores nodes with another cookie or kind of name, even without probes", context do
+    [here, there] = Enum.map(1..2, &Lan.host(context.network, &1))
+    outsiders = [Lan.beam(there, name: "staging", cookie: "another"), Lan.room(there)]
+    [one, _two] = beams = [Lan.beam(here, name: "z"), Lan.beam(there)]
+    Enum.each(beams ++ outsiders, &Lan.child(&1, probe: false))
+    await_heard(one, 3)
+    Await.until("it passes", fn -> check(one) end, &(&1 == :ok))
+  end
+
+  test "it fails if the secret was forgotten, unless another topology has one", context do
+    host = Lan.host(context.network, 1)
+    [one, _two] = beams = for name <- ~w(a b), do: Lan.beam(host, name: name)
+    Enum.each(beams, &Lan.child(&1, secret: nil, seeds: "10.77.0.255"))
+    Mesh.await(beams)
+    assert check(one) =~ ~r/lacks its secret. .local_only/
+
+    child = {NativeGossip, topology: :new, secret: "the secret of this test"}
+    :ok = Beam.call(one, Inside, :start_application, [[child]])
+    Await.until("it passes", fn -> check(one) end, &(&1 == :ok))
+  end
+end
