@@ -21,7 +21,8 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
   | `--answer` | answer such tests for a minute |
   | `--json` | print JSON instead of text |
 
-  Exits with status 1 if there are findings. In a release, call `NativeGossip.Doctor.run/1`
+  Exits with status 1 if there are findings. With seeds, it exits with 2 if it hears no other host,
+  because only a node can test such a cluster. In a release, call `NativeGossip.Doctor.run/1`
   instead.
   """
   use Mix.Task
@@ -54,7 +55,11 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
     report = Doctor.run(doctor_options(flags))
     IO.puts(format(report, flags))
 
-    if report.findings != [], do: exit({:shutdown, 1})
+    case Report.verdict(report) do
+      :ok -> :ok
+      :faulty -> exit({:shutdown, 1})
+      :untested -> exit({:shutdown, 2})
+    end
   rescue
     error in ArgumentError -> Mix.raise("#{error.message}. See mix help native_gossip.doctor")
     error in RuntimeError -> Mix.raise(error.message)

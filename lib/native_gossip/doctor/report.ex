@@ -5,7 +5,9 @@ defmodule NativeGossip.Doctor.Report do
     * `findings`: what keeps nodes from meeting, causes first. Each has the fields of
       `NativeGossip.Finding`, and the deprecated `kind`, `cause`, `expected` and `remedy`.
     * `notes`: findings about the configuration, consoles, tunnels and other clusters on the
-      network, and `alone` if the doctor can't hear the seeds. They don't make the report fail.
+      network. They don't make the report fail, except for `alone`. That note means that the
+      cluster wasn't tested: it uses seeds, and the doctor ran outside a node and heard no other
+      host.
     * `facts`: what the doctor observed, for debugging. The keys may change.
   """
 
@@ -35,7 +37,18 @@ defmodule NativeGossip.Doctor.Report do
   """
   @spec text(t, ansi? :: boolean) :: String.t()
   def text(%__MODULE__{} = report, ansi? \\ false) do
-    Text.text(LegacyResults.facts(report.facts), report.findings, notes(report), ansi?)
+    facts = LegacyResults.facts(report.facts)
+    Text.text(facts, verdict(report), report.findings, notes(report), ansi?)
+  end
+
+  @doc false
+  @spec verdict(t) :: :ok | :faulty | :untested
+  def verdict(%__MODULE__{} = report) do
+    cond do
+      report.findings != [] -> :faulty
+      Enum.any?(notes(report), &(&1.code == :alone)) -> :untested
+      true -> :ok
+    end
   end
 
   @doc """
@@ -51,7 +64,7 @@ defmodule NativeGossip.Doctor.Report do
   @spec json(t) :: String.t()
   def json(%__MODULE__{} = report) do
     Json.encode(%{
-      ok: report.findings == [],
+      ok: verdict(report) == :ok,
       nodes_heard: length(report.facts.nodes),
       findings: Enum.map(report.findings, &Map.delete(&1, :facts)),
       notes: Enum.map(notes(report), &Map.delete(&1, :facts)),

@@ -12,16 +12,16 @@ defmodule NativeGossip.Doctor.Text do
 
   @spec text(
           Examination.facts(),
+          verdict :: :ok | :faulty | :untested,
           findings :: [struct],
           notes :: [Finding.t()],
           ansi? :: boolean
         ) :: String.t()
-  def text(facts, findings, notes, ansi?) do
-    untested = untested(notes)
+  def text(facts, verdict, findings, notes, ansi?) do
     notes = Enum.map(config_note(facts) ++ node_note(facts) ++ notes, &"note: #{&1}")
     body = Enum.map(observations(facts) ++ notes, &"\n  #{&1}")
 
-    [:bright, title(facts), :reset, body, "\n", verdict(findings, facts), untested]
+    [:bright, title(facts), :reset, body, "\n", verdict(verdict, findings, facts)]
     |> IO.ANSI.format(ansi?)
     |> IO.iodata_to_binary()
   end
@@ -75,24 +75,20 @@ defmodule NativeGossip.Doctor.Text do
 
   defp node_note(_facts), do: []
 
-  defp untested(notes) do
-    if Enum.any?(notes, &(&1.code == :alone)),
-      do: [
-        :yellow,
-        "\nNodes that meet through seeds can't be heard from here, so they weren't tested."
-      ],
-      else: []
+  defp verdict(:untested, _findings, _facts) do
+    advice = " Run NativeGossip.Doctor.run() on a node, which can hear the seeds."
+    [:yellow, "The cluster was not tested, because no other host was heard.", :reset, advice]
   end
 
-  defp verdict([], %{nodes: []}),
+  defp verdict(:ok, [], %{nodes: []}),
     do: [:yellow, "No node could be tested, because none was heard.", :reset]
 
-  defp verdict([], facts) do
+  defp verdict(:ok, [], facts) do
     caveat = if facts.status.node, do: "", else: " The cookies may still differ."
     [:green, "Nothing wrong found, #{count(length(facts.nodes), "node")} heard.", :reset, caveat]
   end
 
-  defp verdict(findings, _facts) do
+  defp verdict(:faulty, findings, _facts) do
     lines = Enum.map(findings, &"\n- #{&1}")
     [:red, count(length(findings), "finding"), ":", :reset, lines, "\nSee #{Finding.manual()}."]
   end

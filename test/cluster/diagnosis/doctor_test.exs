@@ -145,11 +145,12 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
     await_hidden_node_behind_firewall(context)
   end
 
-  test "silence is only a note if a seed has an address, and the report says why", context do
+  test "silence means that nothing was tested if a seed has an address, and the report says why",
+       context do
     report = await_codes(%{context | config: [port: 4000, seeds: context.there.address]}, [])
-    assert "#{report}" =~ ~r/No node could be tested.*seeds/s
-    refute "#{report}" =~ "Nothing wrong"
-    assert Report.json(report) =~ ~s("ok":true)
+    assert "#{report}" =~ ~r/not tested.*on a node/
+    refute "#{report}" =~ ~r/Nothing wrong|firewall/
+    assert Report.json(report) =~ ~s("ok":false)
     await_codes(%{context | config: [port: 4000, seeds: "typo.test"]}, [:alone])
   end
 end

@@ -30,6 +30,12 @@ defmodule Mix.Tasks.NativeGossip.DoctorTest do
     assert run("--json") =~ ~r/\A{.*"code":"socket".*"ok":false}\n\z/
   end
 
+  test "it exits with 2 if it can't hear the seeds", %{port: port} do
+    configure(lan: Topology.spec(port, seeds: "127.0.0.2"))
+    run = fn -> assert catch_exit(Doctor.run(~w(--seconds 1))) == {:shutdown, 2} end
+    assert capture_io(run) =~ "not tested"
+  end
+
   @tag :slow
   test "it takes no unicast packets from a node on this host", %{port: port} = context do
     strategy = start(port)

@@ -71,6 +71,14 @@ defmodule NativeGossip.Doctor.FindingsTest do
     assert outside.([@local_peer, %{@local_peer | address: {192, 0, 2, 7}}]) == {[], []}
   end
 
+  test "outside a node, nodes on this host don't test a cluster that uses seeds" do
+    status = %{@status | node: nil, seeds: [%{addresses: [{192, 0, 2, 7}]}]}
+    local = [@local_peer, %{@local_peer | name: "c@host"}]
+
+    assert {[], [%{code: :alone}]} = examine([nodes: local], status)
+    assert examine([nodes: [%{@local_peer | address: {192, 0, 2, 7}}]], status) == {[], []}
+  end
+
   test "inside a node, the status shows a lone host's blocked interfaces" do
     status = %{@status | memberships: [Map.put(@eth0, :faults, [%{fault: :no_echo}])]}
     changes = [interfaces: [%{@eth0 | echo: :untested}], nodes: []]
