@@ -2,7 +2,7 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
   @moduledoc "The example of `docs/application.md`, as it stands there, on three hosts."
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Network}
   alias NativeGossip.Test.{Global, Manual}
 
   @page "docs/application.md"
@@ -15,6 +15,7 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
 
     def init([]) do
       Process.flag(:trap_exit, true)
+      Process.sleep(Application.get_env(:my_app, :init_ms, 0))
       with {:ok, _} <- Application.get_env(:my_app, :init, {:ok, nil}),
            do: {:ok, Process.register(self(), :worker)}
     end
@@ -36,9 +37,14 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
     Beam.call_all(beams, Inside, :start_application, [children])
   end
 
-  defp cluster(context) do
+  defp nodes(context) do
     beams = for n <- 1..3, do: Lan.room(Lan.host(context.network, n), env: @env)
     Enum.each(beams, &Manual.load(&1, context.modules))
+    beams
+  end
+
+  defp cluster(context) do
+    beams = nodes(context)
     start(beams)
     Mesh.await(beams)
     {beams, await_single(beams)}
@@ -46,7 +52,7 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
 
   defp await_single(beams) do
     look = fn ->
-      running = Enum.filter(beams, &Beam.call(&1, Process, :whereis, [:worker]))
+      running = Enum.filter(beams, &worker/1)
       {running, beams |> Enum.map(&Global.owner(&1, MyApp.Worker)) |> Enum.uniq()}
     end
 
@@ -55,11 +61,7 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
     owner
   end
 
-  defp singleton(beam) do
-    Enum.find(Beam.call(beam, Process, :list, []), fn pid ->
-      Beam.call(beam, :proc_lib, :translate_initial_call, [pid]) == {MyApp.Singleton, :init, 1}
-    end)
-  end
+  defp worker(beam), do: Beam.call(beam, Process, :whereis, [:worker])
 
   defp saved_after(beam), do: Beam.call(beam, Application, :get_env, [:my_app, :saved_after])
 
@@ -70,7 +72,8 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
     for {command, runs?} <- [{nil, true}, {"start", true}, {"eval", false}] do
       Beam.call(beam, System, :put_env, [%{"RELEASE_COMMAND" => command}])
       start([beam])
-      assert is_pid(Beam.call(beam, Process, :whereis, [:worker])) == runs?
+      assert is_pid(Beam.call(beam, Process, :whereis, [MyApp.Singleton])) == runs?
+      Await.until("it runs", fn -> is_pid(worker(beam)) end, &(&1 == runs?))
       :ok = Beam.call(beam, Inside, :stop_application, [])
     end
   end
@@ -90,6 +93,35 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
     assert await_single([owner]) == owner
   end
 
+  test "a worker that keeps failing slowly leaves the name to a standby", context do
+    [failing | standbys] = beams = nodes(context)
+    Enum.each(beams, &Lan.child/1)
+    Global.await_sync(beams)
+    settings = [init: {:stop, :db_down}, init_ms: 1_500]
+    Beam.call(failing, Application, :put_all_env, [[my_app: settings]])
+
+    Beam.call(failing, Inside, :start_application, [[MyApp.Singleton]])
+    Await.until("it has the first try", fn -> Global.owner(failing, MyApp.Worker) end, & &1)
+    Beam.call_all(standbys, Inside, :start_application, [[MyApp.Singleton]])
+    assert await_single(beams) in standbys
+  end
+
+  test "when a netsplit heals, the worker that loses can save its state", context do
+    [host | _] = hosts = Enum.map(1..2, &Lan.host(context.network, &1))
+    beams = Enum.map(hosts, &Lan.room(&1, env: @env))
+    Enum.each(beams, &Manual.load(&1, context.modules))
+    start(beams)
+    await_single(beams)
+
+    Network.split(context.network, [host])
+    Lan.disconnect(beams)
+    for beam <- beams, do: await_single([beam])
+    Network.heal(context.network, [host])
+
+    [loser] = beams -- [await_single(beams)]
+    assert saved_after(loser) == :shutdown
+  end
+
   test "a worker that can't start stops no application, and one that stops can save its state",
        context do
     {beams, owner} = cluster(context)
@@ -98,17 +130,10 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
     for {beam, failure} <- Enum.zip(beams, [:ignore, {:stop, :db_down}, :bad_return]),
         do: Beam.call(beam, Application, :put_env, [:my_app, :init, failure])
 
-    Beam.call(owner, Process, :exit, [Beam.call(owner, Process, :whereis, [:worker]), :kill])
+    Beam.call(owner, Process, :exit, [worker(owner), :kill])
 
-    # The nodes have started together, so their timers run in step, and one of them may always
-    # find the name taken by another's failing start. So each gets extra checks in between.
     for beam <- beams do
-      singleton = singleton(beam)
-
-      failures = fn ->
-        Beam.call(beam, :erlang, :send, [singleton, :check])
-        Enum.count(Beam.logs(beam), &(elem(&1, 1) =~ "didn't start"))
-      end
+      failures = fn -> Enum.count(Beam.logs(beam), &(elem(&1, 1) =~ "didn't start")) end
 
       # A supervisor would give up at the fourth.
       Await.until("it has failed often", failures, &(&1 > 4))
