@@ -84,10 +84,26 @@ defmodule NativeGossip.Docs.RecipesTest do
       end
     end
 
-    test "stays as it was if the build fails", %{tmp_dir: folder, recipe: recipe} do
+    test "is gone if the build fails", %{tmp_dir: folder, recipe: recipe} do
       Shell.stand_in(folder, "mix", "exit 1")
       File.write!("#{folder}/my_app.tar.gz", "the previous one")
-      assert_harmless_failure(folder, recipe)
+      assert {_, 1} = Shell.run(folder, recipe)
+      refute File.exists?("#{folder}/my_app.tar.gz")
+    end
+
+    @tag :slow
+    test "has the new build, wherever Mix builds", %{tmp_dir: folder, recipe: recipe} do
+      script = """
+      mix new my_app >/dev/null
+      cd my_app
+      export MIX_BUILD_ROOT="$PWD/elsewhere"
+      mkdir -p _build/prod/rel/my_app
+      #{recipe}
+      tar -tzf my_app.tar.gz
+      rm -r _build elsewhere my_app.tar.gz
+      """
+
+      assert Shell.run!(folder, script) =~ "./bin/my_app"
     end
   end
 
@@ -135,6 +151,13 @@ defmodule NativeGossip.Docs.RecipesTest do
     test "a failed deploy leaves no folder to go back to", %{tmp_dir: folder} do
       File.write!("#{folder}/my_app.tar.gz", "cut off")
       assert_harmless_failure(folder, on_host(@deploying, "for each deploy, on each host"))
+    end
+
+    test "a second deploy doesn't take the same archive again", %{tmp_dir: folder} do
+      archive(folder, "022")
+      recipe = on_host(@deploying, "for each deploy, on each host")
+      assert Shell.run!(folder, "date() { echo 1; }\n" <> recipe) =~ "systemctl restart"
+      assert_harmless_failure(folder, recipe)
     end
 
     for builder <- ~w(000 022 027 077), host <- ~w(000 077) do

@@ -36,13 +36,14 @@ for way <- [:topology, :child] do
       end
     else
       test "with multicast, a later deploy spares the running node, may fail, and can be undone",
-           %{servers: [one, other]} do
+           %{servers: [one, other], project: project} do
         first = Deployment.start(one)
         Release.await_output(first, "joined")
         refute Deployment.ready?(one)
         staying = Deployment.start(other)
         assert_quiet_start([first, staying], other)
 
+        File.cp!("#{project}/my_app.tar.gz", one.archive)
         assert Deployment.deploy(one, "second") == :restart
         await_whole(other)
         assert folder(first) == "20261230-100000"
