@@ -32,7 +32,8 @@ defmodule NativeGossip.Dev.Beam do
   Options: `:name` (`"n1@10.77.0.1"`, or a short one, `"n1@host"`; without it the node is not
   alive), `:cookie` (`"native_gossip"`; nil for no flag), `:enter`, a command line in front of it, as that of
   `nsenter`, `:epmd_port`, `:args`, more arguments for `erl`, `:env`, more of its environment,
-  `:applications` to start, `:stderr`, a file for its standard error (ours).
+  `:applications` to start, `:stderr`, a file for its standard error (ours), `:code`, folders that
+  replace this project's own in the code path.
   """
   @spec start_link(keyword) :: t
   def start_link(options \\ []) do
@@ -197,7 +198,7 @@ defmodule NativeGossip.Dev.Beam do
     named ++
       if(cookie, do: ["-setcookie", cookie], else: []) ++
       ~w(-start_epmd false) ++
-      @quiet ++ code_paths() ++ Keyword.get(options, :args, [])
+      @quiet ++ code_paths(options[:code]) ++ Keyword.get(options, :args, [])
   end
 
   defp environment(options) do
@@ -212,7 +213,7 @@ defmodule NativeGossip.Dev.Beam do
 
   # OTP's own folders are there anyway. A node looks for each module in the folders in turn, so
   # those that it rarely needs come last.
-  defp code_paths do
+  defp code_paths(replacement) do
     otp = to_string(:code.lib_dir())
     elixir = :elixir |> :code.lib_dir() |> to_string() |> Path.dirname() |> Path.expand()
     folders = &Enum.map(&1, fn application -> Path.join([elixir, application, "ebin"]) end)
@@ -223,6 +224,9 @@ defmodule NativeGossip.Dev.Beam do
           path = Path.expand(path),
           not String.starts_with?(path, [otp, elixir]),
           do: path
+
+    own? = &String.starts_with?(&1, Application.app_dir(:native_gossip) <> "/")
+    ours = if replacement, do: replacement ++ Enum.reject(ours, own?), else: ours
 
     # `-pa` reverses its folders. Ours have the consolidated protocols, so they must come before
     # Elixir's.
