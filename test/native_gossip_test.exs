@@ -86,19 +86,6 @@ defmodule NativeGossipTest do
     assert result.facts.reason =~ ~r/FunctionClauseError.*steps.ex:\d+: .*walk.3/s
   end
 
-  test "the deprecated Strategy.counters/1 still has the keys that it had" do
-    start([:lan])
-    [lan: strategy] = NativeGossip.topologies()
-    # By apply/3, as a call would be warned of.
-    counters = apply(NativeGossip.Strategy, :counters, [strategy])
-
-    keys =
-      ~w(sent received accepted announced malformed name undecryptable unsealed over_limit own)a
-
-    assert keys -- Map.keys(counters) == []
-    assert Enum.all?(counters, fn {_key, count} -> is_integer(count) end)
-  end
-
   test "a topology that does not run is refused with those that do" do
     supervisor = start([:lan, :wan])
 

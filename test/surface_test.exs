@@ -1,7 +1,6 @@
 defmodule NativeGossip.SurfaceTest do
   @moduledoc """
-  What users build on is listed in `test/surface.txt`: a change may add lines there, and never
-  loses one.
+  `test/surface.txt` lists what the docs show, which users' programs rely on.
 
   | line | what it promises |
   |---|---|
@@ -36,7 +35,8 @@ defmodule NativeGossip.SurfaceTest do
     lost = @listed -- (exported() ++ others)
 
     assert lost == [],
-           "Bring these back, if need be as deprecated functions that call the new ones:\n" <>
+           "Bring these back. Only if users gain, remove their lines from #{@file_name}, and " <>
+             "give the changelog an upgrade step:\n" <>
              lines(lost)
   end
 

@@ -1,6 +1,5 @@
 defmodule NativeGossip.Finding do
   alias NativeGossip.Diagnosis.{Advice, Table, Template}
-  alias NativeGossip.Output.LegacyResults
   alias NativeGossip.Topology.Setup
 
   @moduledoc """
@@ -87,10 +86,7 @@ defmodule NativeGossip.Finding do
 
   """
   @spec sentence(map) :: String.t()
-  def sentence(finding) do
-    %{code: code, seen: seen, fix: fix} = LegacyResults.finding(finding)
-    Enum.join(["[#{code}] #{seen}", fix], ". ")
-  end
+  def sentence(%{code: code, seen: seen, fix: fix}), do: "[#{code}] #{seen}. #{fix}"
 
   @doc false
   @spec manual() :: String.t()

@@ -119,10 +119,6 @@ defmodule NativeGossip.Peer do
     %{peer | state: state} |> Json.plain() |> Map.merge(%{until_ms: until_ms, failures: failures})
   end
 
-  @doc false
-  @deprecated "See the type state_name"
-  defdelegate state_names, to: NativeGossip.Deprecated
-
   @titles ["name", "state", "heard", "from", "interface", "sends", "lost", "clock"]
 
   @doc """

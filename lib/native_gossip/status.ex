@@ -28,7 +28,7 @@ defmodule NativeGossip.Status do
   import NativeGossip.Output.Words
 
   alias NativeGossip.{Finding, Options, Peer}
-  alias NativeGossip.Output.{Json, LegacyResults, Seeds}
+  alias NativeGossip.Output.{Json, Seeds}
   alias NativeGossip.Repair.Limits
 
   @fields [
@@ -156,7 +156,7 @@ defmodule NativeGossip.Status do
   """
   @spec to_map(t) :: map
   def to_map(%__MODULE__{} = status) do
-    findings = Enum.map(LegacyResults.status(status).findings, &Map.delete(&1, :facts))
+    findings = Enum.map(status.findings, &Map.delete(&1, :facts))
     Json.plain(Map.merge(status, %{incarnation: hex(status.incarnation), findings: findings}))
   end
 
@@ -166,11 +166,9 @@ defmodule NativeGossip.Status do
   @doc false
   @spec lines(t) :: [String.t(), ...]
   def lines(status) do
-    status = LegacyResults.status(status)
-
     sections = [
       node: ["#{status.node || "no name"}"],
-      cluster: cluster(status.cluster),
+      cluster: [label(status.cluster)],
       socket: [socket(status.socket)],
       interface: Enum.map(status.memberships, &membership/1),
       seeds: Seeds.lines(status),
@@ -197,15 +195,11 @@ defmodule NativeGossip.Status do
     "#{topology(status.topology)}: #{peers} connected#{unheard(status.unheard)}#{states}#{flags}"
   end
 
-  defp cluster(:unknown), do: []
-  defp cluster(label), do: [label(label)]
-
   defp unheard([]), do: ""
   defp unheard(nodes), do: " (#{length(nodes)} not heard)"
 
   defp accepts(:required), do: ["only signed heartbeats (authentication: :required)"]
   defp accepts(:compatible), do: ["unsigned heartbeats too (authentication: :compatible)"]
-  defp accepts(:unknown), do: []
 
   defp repairs([]), do: []
   defp repairs(off), do: ["off: #{Enum.join(off, ", ")}"]

@@ -125,9 +125,7 @@ defmodule NativeGossip.ClusterMapTest do
     cookie = [findings: [record(code: "cookie", nodes: [@c], seen: "seen", fix: "Fix")]]
     map = map([answer(@a, [@b], cookie), answer(@b, [@a], cookie)])
 
-    assert [%{code: :cookie, kind: :not_connected, nodes: [@a, @b, @c], note: false}] =
-             map.findings
-
+    assert [%{code: :cookie, level: :warning, nodes: [@a, @b, @c]}] = map.findings
     assert "#{map}" =~ "- on #{@a}, #{@b}: [cookie] seen. Fix"
   end
 
@@ -137,7 +135,7 @@ defmodule NativeGossip.ClusterMapTest do
     assert [%{code: :filtered, seen_by: [@a, @b]}] = map(replies).findings
   end
 
-  test "advice fits the node that doesn't hear, or the asker if that node is older" do
+  test "advice fits the node that doesn't hear, or the asker if that node names no port" do
     fix = fn of_deaf_node ->
       asker = answer(@a, [@b], port: 4000, seeds: true)
 
@@ -148,7 +146,7 @@ defmodule NativeGossip.ClusterMapTest do
     end
 
     assert fix.([]) =~ ~r/UDP port 4000.*seed/
-    assert fix.(port: 4001) =~ ~r/UDP port 4001.*seed/
+    assert fix.(port: 4001, seeds: true) =~ ~r/UDP port 4001.*seed/
     refute fix.(port: 4001, seeds: false) =~ "seed"
     refute fix.(port: 4001, loopback_only: true) =~ "firewall"
   end
@@ -205,11 +203,7 @@ defmodule NativeGossip.ClusterMapTest do
     end
   end
 
-  test "answers of older and newer versions are read as far as they are understood" do
-    lossy = peer(@b, received: 7, missing: 3)
-    older = answer(@a, [lossy], connected: [], faults: ["no socket"], refused: ["3 twin"])
-    assert Keyword.keys(found([older])) == [:not_connected, :lossy, :fault, :refuses]
-
+  test "answers of newer versions are read as far as they are understood" do
     findings = [record(code: "new", seen: String.duplicate("x", 9_000)), %{}, 7]
 
     newer =
@@ -249,7 +243,7 @@ defmodule NativeGossip.ClusterMapTest do
   end
 
   test "the picture shows a lossy link" do
-    lossy = peer(@b, received: 70, missing: 30)
-    assert ClusterMap.html(map([answer(@a, [lossy]), answer(@b, [@a])])) =~ ">lossy</text>"
+    lossy = [findings: [record(code: "lossy", nodes: [@b], seen: "seen", fix: "Fix")]]
+    assert ClusterMap.html(map([answer(@a, [@b], lossy), answer(@b, [@a])])) =~ ">lossy</text>"
   end
 end

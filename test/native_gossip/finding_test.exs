@@ -2,7 +2,7 @@ defmodule NativeGossip.FindingTest do
   @moduledoc "From events and states to sentences."
   use ExUnit.Case, async: true
 
-  alias NativeGossip.{Doctor, Events, Finding, Native, Options, Probe, Status}
+  alias NativeGossip.{Events, Finding, Native, Options, Probe, Status}
   alias NativeGossip.ClusterMap.Reports
   alias NativeGossip.Diagnosis.{Causes, StatusRules, Table}
   alias NativeGossip.Topology.{Setup, Throttle}
@@ -227,33 +227,6 @@ defmodule NativeGossip.FindingTest do
         Enum.map_reduce(0..86_400_000//5_000, nil, &Throttle.check(&2, state_at.(&1), &1))
 
       assert Enum.count(logged, & &1) == lines
-    end
-  end
-
-  # Through apply/3, because direct calls warn.
-  test "the deprecated names still work" do
-    finding = Probe.finding(result(:cookie))
-
-    for module <- [Probe.Cause, Probe.Explanation],
-        do: assert(apply(module, :sentence, [result(:cookie)]) == to_string(finding))
-
-    for module <- [Probe.Cause, Doctor.Kind], name <- apply(module, :all, []) do
-      assert apply(module, :remedy, [name]) =~ ~r/^[A-Z][^{]+$/
-      assert apply(module, :table, []) =~ "| `cookie` |"
-    end
-
-    assert %{kind: :unconnectable, cause: :cookie} = Doctor.Finding.from(finding)
-
-    for group <- [:host, :packets], code <- Table.codes(group) do
-      {kind, expected} = Doctor.Kind.of(code)
-      assert apply(Doctor.Kind, :expected, [kind]) == expected
-    end
-  end
-
-  test "a finding needs no entry among the deprecated kinds" do
-    for code <- Table.codes(:all) do
-      finding = %Finding{code: code, level: :warning, nodes: [], seen: "", fix: ""}
-      assert %{code: ^code, expected: "" <> _} = Doctor.Finding.from(finding)
     end
   end
 end

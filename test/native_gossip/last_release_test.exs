@@ -102,7 +102,11 @@ defmodule NativeGossip.LastReleaseTest do
         run(one, "NativeGossip.Resolve.Hearsay.ask(name, &{:ok, &1})", name: "#{one.name}")
       end
 
-      Await.until("it gets an answer", ask, &match?({:ok, %{addresses: [{127, 0, 0, 1} | _]}}, &1))
+      Await.until(
+        "it gets an answer",
+        ask,
+        &match?({:ok, %{addresses: [{127, 0, 0, 1} | _]}}, &1)
+      )
     end
   end
 

@@ -138,6 +138,14 @@ defmodule NativeGossip.ProbeTest do
     assert probe_port(port, connect: :disconnected).cause == :disconnected
   end
 
+  test "the caller can say that `global` has closed the connection" do
+    port = Listener.answering(status("nok"))
+
+    assert %{cause: :kept_apart, facts: facts} = probe_port(port, disconnected_by: :global)
+    assert %{addresses: [{127, 0, 0, 1}], status: "nok"} = facts
+    assert is_integer(facts.took_ms)
+  end
+
   test "the cookie's challenge isn't answered" do
     test = self()
 

@@ -290,6 +290,12 @@ defmodule NativeGossip.StatusTest do
   end
 
   # It may be recorded, and sent from anywhere.
+  test "each entry of secret has a count, and a published one its own warning", %{port: port} do
+    start(port, secret: ["somepassword", "somepassword"])
+    assert NativeGossip.readiness(:lan).signed == [0, 0]
+    assert [%{code: :secret_documented}, %{code: :alone}] = NativeGossip.status(:lan).findings
+  end
+
   test "a heartbeat that was overtaken does not say where its peer is", %{port: port} = context do
     strategy = start(port)
     {:ok, elsewhere} = :gen_udp.open(0, [:binary])

@@ -7,10 +7,7 @@ defmodule NativeGossip.Test.Answers do
     NativeGossip.ClusterMap.assemble(survey, ~U[2026-01-01 12:00:00Z])
   end
 
-  @doc """
-  A node that hears these peers and is connected to them. Without `:findings`, it has an older
-  version.
-  """
+  @doc "A node that hears these peers and is connected to them."
   def answer(name, peers, changes \\ []) do
     hears = for peer <- peers, do: if(is_map(peer), do: peer, else: peer(peer))
     defaults = [runs: true, hears: hears, connected: Enum.map(hears, & &1["name"])]

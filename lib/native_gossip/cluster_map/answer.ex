@@ -10,7 +10,7 @@ defmodule NativeGossip.ClusterMap.Answer do
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Directory, Setup}
 
-  @typedoc "Has every field of `@answer`. `findings` is nil if the node's version has none."
+  @typedoc "Has every field of `@answer`."
   @type t :: %{atom => term}
 
   @link [
@@ -42,14 +42,14 @@ defmodule NativeGossip.ClusterMap.Answer do
     draining: :boolean,
     interval_ms: :integer,
     port: :integer,
-    seeds: {:optional, :boolean},
+    seeds: :boolean,
     seeds_answer: :boolean,
     loopback_only: :boolean,
     faults: {:list, :string},
     refused: {:list, :string},
     hears: {:list, {:record, @link}},
     omitted: :count,
-    findings: {:optional, {:list, {:record, @finding}}}
+    findings: {:list, {:record, @finding}}
   ]
 
   @spec give(topology :: term) :: map
@@ -114,19 +114,13 @@ defmodule NativeGossip.ClusterMap.Answer do
 
   @doc """
   Returns the parts of a node's setup that are needed to word the advice for findings of
-  `Comparison`. If the node didn't answer, this returns `like`. If it runs an older version that
-  doesn't send its port or whether it has seeds, those are taken from `like`.
+  `Comparison`. If the node didn't answer, or doesn't run the topology, this returns `like`.
   """
   @spec setup(t | nil, like :: Setup.t()) :: Setup.t()
-  def setup(nil, like), do: like
+  def setup(%{port: port} = answer, _like) when port != nil,
+    do: %Setup{udp_port: port, seeds?: answer.seeds, loopback_only?: answer.loopback_only}
 
-  def setup(answer, like) do
-    %Setup{
-      udp_port: answer.port || like.udp_port,
-      seeds?: if(answer.seeds == nil, do: like.seeds?, else: answer.seeds),
-      loopback_only?: answer.loopback_only
-    }
-  end
+  def setup(_unknown, like), do: like
 
   @doc "Reads the answer of any version."
   @spec read(term) :: t

@@ -3,9 +3,9 @@ defmodule NativeGossip.ClusterMap.Findings do
   # The findings of a map: those that the nodes report, and those of the `Comparison`. Where both
   # describe one problem, the one that says more stays.
 
-  alias NativeGossip.{ClusterMap, Deprecated, Finding}
+  alias NativeGossip.{ClusterMap, Finding}
   alias NativeGossip.ClusterMap.{Answer, Comparison, HearingMatrix, Reports}
-  alias NativeGossip.Diagnosis.{Table, Thresholds}
+  alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.Setup
 
@@ -54,30 +54,10 @@ defmodule NativeGossip.ClusterMap.Findings do
   ## What the nodes report
 
   defp reports(node, answer, pairs, present) do
-    for finding <- own_findings(node, answer), not superseded?(finding, pairs, present) do
+    for finding <- answer.findings, not superseded?(finding, pairs, present) do
       {node.name, Map.take(finding, [:code, :level, :nodes, :seen, :fix])}
     end
   end
-
-  defp own_findings(%{status: :no_topology}, answer), do: answer.findings || []
-
-  # An older version only sends its peers, and sentences about its faults and refusals.
-  defp own_findings(node, %{findings: nil}) do
-    links = HearingMatrix.live_links(Map.values(node.hears), node.interval_ms)
-    lossy = Enum.filter(links, &Thresholds.lossy?/1)
-    unconnected = Enum.map(links, & &1.name) -- node.connected
-
-    [
-      Enum.map(node.faults, &{:fault, text: &1}),
-      Enum.map(node.refused, &{:refuses, text: &1}),
-      Enum.map(lossy, &{:lossy, [node: &1.name] ++ Thresholds.loss_facts(&1, &1.name)}),
-      Enum.map(unconnected, &{:not_connected, node: &1})
-    ]
-    |> Enum.concat()
-    |> Enum.map(fn {code, facts} -> Finding.new(code, facts, %Setup{}) end)
-  end
-
-  defp own_findings(_node, answer), do: answer.findings
 
   # With other nodes in the map, the comparison says more than a node's own `:alone` or
   # `:fell_silent`.
@@ -170,7 +150,7 @@ defmodule NativeGossip.ClusterMap.Findings do
   defp attribute(finding), do: Map.merge(finding, %{seen_by: [], faulty: []})
 
   defp to_public(finding) do
-    Map.merge(Deprecated.map_fields(finding), %{
+    %{
       code: finding.code,
       level: finding.level,
       seen: finding.seen,
@@ -179,6 +159,6 @@ defmodule NativeGossip.ClusterMap.Findings do
       faulty: if(finding.level == :warning, do: Enum.uniq(finding.faulty), else: []),
       nodes: Enum.uniq(finding.seen_by ++ finding.nodes),
       sentence: Words.printable(Finding.sentence(finding))
-    })
+    }
   end
 end

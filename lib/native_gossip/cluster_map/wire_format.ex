@@ -19,7 +19,6 @@ defmodule NativeGossip.ClusterMap.WireFormat do
           | :code
           | :level
           | {:list, t}
-          | {:optional, t}
           | {:record, [{atom, t}]}
 
   # The asking node holds the answers of the whole cluster in memory, so lists and strings are
@@ -41,14 +40,12 @@ defmodule NativeGossip.ClusterMap.WireFormat do
   end
 
   def write({:list, type}, values), do: Enum.map(values, &write(type, &1))
-  def write({:optional, type}, value), do: write(type, value)
   def write(type, value) when type in [:string, :code, :level], do: to_string(value)
   def write(_number_or_boolean, value), do: value
 
   @doc """
   Reads a value of the given type. A missing or invalid value becomes `[]` for a list, 0 for a
-  count, false for a boolean, `:fault` for a code, `:warning` for a level, and nil otherwise. A
-  missing optional value is always nil.
+  count, false for a boolean, `:fault` for a code, `:warning` for a level, and nil otherwise.
   """
   @spec read(t, term) :: term
   def read({:record, fields}, %{} = given) do
@@ -66,8 +63,6 @@ defmodule NativeGossip.ClusterMap.WireFormat do
   end
 
   def read({:list, _type}, _given), do: []
-  def read({:optional, _type}, nil), do: nil
-  def read({:optional, type}, given), do: read(type, given)
 
   def read(:string, given) when byte_size(given) > @max_text do
     String.slice(given, 0, @max_text)

@@ -9,8 +9,8 @@ defmodule NativeGossip.Diagnosis.Thresholds do
   @lossy_percent 5
   @lossy_packets 3
 
-  @typedoc "Counts of packets. They are nil for a peer that doesn't sign."
-  @type loss :: %{:received => integer | nil, :missing => integer | nil, optional(atom) => term}
+  @typedoc "Counts of packets."
+  @type loss :: %{:received => integer, :missing => integer, optional(atom) => term}
 
   @doc "Whether something that happened this long ago still describes the present."
   @spec recent?(ago_ms :: integer | nil, interval_ms :: integer | nil) :: boolean
@@ -26,12 +26,9 @@ defmodule NativeGossip.Diagnosis.Thresholds do
   def max_findings, do: 32
 
   @spec lossy?(loss) :: boolean
-  def lossy?(%{received: received, missing: missing})
-      when is_integer(received) and is_integer(missing) do
+  def lossy?(%{received: received, missing: missing}) do
     missing >= @lossy_packets and 100 * missing >= @lossy_percent * (received + missing)
   end
-
-  def lossy?(_unknown), do: false
 
   @doc "The facts of a `:lossy` finding."
   @spec loss_facts(loss, sender :: String.t()) :: [{:sender | :missing | :of, term}, ...]

@@ -2,8 +2,8 @@ defmodule NativeGossip.Doctor.Report do
   @moduledoc """
   The result of `NativeGossip.Doctor.run/1`. IEx and `IO.puts/1` print it as text.
 
-    * `findings`: what keeps nodes from meeting, causes first. Each has the fields of
-      `NativeGossip.Finding`, and the deprecated `kind`, `cause`, `expected` and `remedy`.
+    * `findings`: what keeps nodes from meeting, causes first. Each is a
+      `NativeGossip.Finding`.
     * `notes`: findings about the configuration, consoles, tunnels and other clusters on the
       network. They don't make the report fail, except for `alone`. That note means that the
       cluster wasn't tested: it uses seeds, and the doctor ran outside a node and heard no other
@@ -11,20 +11,20 @@ defmodule NativeGossip.Doctor.Report do
     * `facts`: what the doctor observed, for debugging. The keys may change.
   """
 
-  alias NativeGossip.{Doctor, Finding, Peer, Status}
+  alias NativeGossip.{Finding, Peer, Status}
   alias NativeGossip.Doctor.{Examination, Findings, Text}
-  alias NativeGossip.Output.{Json, LegacyResults}
+  alias NativeGossip.Output.Json
 
   @enforce_keys [:facts, :findings]
   defstruct @enforce_keys ++ [notes: []]
 
-  @type t :: %__MODULE__{facts: map, findings: [struct], notes: [Finding.t()]}
+  @type t :: %__MODULE__{facts: map, findings: [Finding.t()], notes: [Finding.t()]}
 
   @doc false
   @spec new(Examination.facts()) :: t
   def new(facts) do
     {findings, notes} = Findings.of(facts)
-    %__MODULE__{facts: facts, findings: Enum.map(findings, &Doctor.Finding.from/1), notes: notes}
+    %__MODULE__{facts: facts, findings: findings, notes: notes}
   end
 
   @doc """
@@ -37,8 +37,7 @@ defmodule NativeGossip.Doctor.Report do
   """
   @spec text(t, ansi? :: boolean) :: String.t()
   def text(%__MODULE__{} = report, ansi? \\ false) do
-    facts = LegacyResults.facts(report.facts)
-    Text.text(facts, verdict(report), report.findings, notes(report), ansi?)
+    Text.text(report.facts, verdict(report), report.findings, report.notes, ansi?)
   end
 
   @doc false
@@ -46,7 +45,7 @@ defmodule NativeGossip.Doctor.Report do
   def verdict(%__MODULE__{} = report) do
     cond do
       report.findings != [] -> :faulty
-      Enum.any?(notes(report), &(&1.code == :alone)) -> :untested
+      Enum.any?(report.notes, &(&1.code == :alone)) -> :untested
       true -> :ok
     end
   end
@@ -67,7 +66,7 @@ defmodule NativeGossip.Doctor.Report do
       ok: verdict(report) == :ok,
       nodes_heard: length(report.facts.nodes),
       findings: Enum.map(report.findings, &Map.delete(&1, :facts)),
-      notes: Enum.map(notes(report), &Map.delete(&1, :facts)),
+      notes: Enum.map(report.notes, &Map.delete(&1, :facts)),
       facts: plain(report.facts)
     })
   end
@@ -77,10 +76,6 @@ defmodule NativeGossip.Doctor.Report do
     probes = Enum.map(facts.probes, &Map.delete(&1, :facts))
     %{facts | status: Status.to_map(status), nodes: nodes, probes: probes}
   end
-
-  # The first version's report has neither a status nor notes.
-  defp plain(facts), do: facts
-  defp notes(report), do: Map.get(report, :notes, [])
 
   defimpl String.Chars do
     def to_string(report), do: @for.text(report)

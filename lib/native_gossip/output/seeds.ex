@@ -12,7 +12,6 @@ defmodule NativeGossip.Output.Seeds do
   heard".
   """
   @spec lines(status :: map) :: [String.t()]
-  def lines(%{seeds: :unknown}), do: []
   def lines(%{seeds: []}), do: ["none"]
 
   def lines(%{seeds: seeds, socket: %{target: {_group, port}}} = status) do

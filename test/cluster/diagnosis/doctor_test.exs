@@ -80,9 +80,9 @@ defmodule NativeGossip.Cluster.Diagnosis.DoctorTest do
     Interface.without_multicast(here)
     await_codes(context, [:no_multicast])
     Filter.drop_udp(here, :input, @udp)
-    assert [%{kind: :own_unheard, cause: nil}] = await_codes(context, [:no_echo]).findings
+    await_codes(context, [:no_echo])
     Filter.drop_udp(here, :output, @udp)
-    assert [%{kind: :send_refused, cause: :eperm}] = await_codes(context, [:send_by]).findings
+    assert [%{facts: %{posix: :eperm}}] = await_codes(context, [:send_by]).findings
   end
 
   @tag hosts: [family: :inet6, lans: [0, 1]], config: [multicast_addr: "ff02::4747"]

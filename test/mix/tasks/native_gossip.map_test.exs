@@ -96,7 +96,7 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
       assert Enum.sort(node.connected) == Enum.sort([other, "plain@127.0.0.1"])
     end
 
-    assert [%{kind: :stock_or_none}] = map.findings
+    assert [%{code: :stock_or_none}] = map.findings
     text = ClusterMap.text(map)
 
     assert text =~
@@ -124,7 +124,7 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
 
     map = map(one, timeout: 2_000)
     assert %{status: :no_answer} = node_of(map, "two@127.0.0.1")
-    assert [%{kind: :no_answer, nodes: ["two@127.0.0.1"]} | _] = map.findings
+    assert [%{code: :no_answer, nodes: ["two@127.0.0.1"]} | _] = map.findings
 
     assert {printed, 1} = mix(context, ["--node", "one@127.0.0.1", "--timeout", "1000"])
     assert printed =~ ~s(:"two@127.0.0.1" didn't answer within 1.0 s)
