@@ -68,7 +68,7 @@ defmodule NativeGossip.Diagnosis.Steps do
 
       {{:error, reason} = lookup, []} ->
         if Vpn.awaits_name?(facts.host, target.family, lookup),
-          do: {:name_unresolved, %{facts | reason: reason}},
+          do: {:name_unresolved, %{facts | reason: reason, confined?: true}},
           else: walk_without_candidates(node, dialling, facts, target, place)
 
       {_unresolved, candidates} ->
