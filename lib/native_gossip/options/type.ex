@@ -80,17 +80,7 @@ defmodule NativeGossip.Options.Type do
     end
   end
 
-  def clean(type, text) when is_binary(text) do
-    value = from_text(type, strip(text))
-
-    # If the text is invalid even without its quotes, keep the quotes. Validation then sees the
-    # text as the user gave it, and so does the error message.
-    case parse(type, value) do
-      {:error, _wrong} when is_binary(value) -> String.trim(text)
-      _other -> value
-    end
-  end
-
+  def clean(type, text) when is_binary(text), do: from_text(type, strip(text))
   def clean(_type, given), do: given
 
   defp clean_each(type, given) do
@@ -109,11 +99,6 @@ defmodule NativeGossip.Options.Type do
       shorter -> strip(shorter)
     end
   end
-
-  @doc "Whether a value, or an element of it, is text with quotes."
-  @spec quoted?(given :: term) :: boolean
-  def quoted?(given),
-    do: Enum.any?(List.wrap(given), &(is_binary(&1) and String.contains?(&1, @quotes)))
 
   defp split(text) when is_binary(text) do
     text |> String.split([",", "\n"]) |> Enum.reject(&(strip(&1) == ""))

@@ -82,14 +82,14 @@ defmodule NativeGossip.Options.TextValuesTest do
     assert ["[secret_documented]" <> _] = warnings(secret: "$(openssl rand -hex 32)")
   end
 
-  test "a value that is only valid with its quotes doesn't stop the start" do
+  test "quotes don't make a wrong value valid" do
     for config <- [
           [allow: ~s("app@")],
           [multicast_if: ~s("10.0.0.0.5")],
           [multicast_if: ~s("10.0.0.5"), multicast_addr: "ff02::4747"]
         ] do
-      [{option, text} | _] = config
-      assert Map.fetch!(Options.validate!(config, :lan), option) == [text]
+      [{option, _text} | _] = config
+      assert_raise ArgumentError, ~r/#{option}/, fn -> Options.validate!(config, :lan) end
     end
   end
 
