@@ -10,7 +10,6 @@ defmodule NativeGossip.Upgrade do
 
   alias NativeGossip.{Epmd, Native}
   alias NativeGossip.Diagnosis.Witness
-  alias NativeGossip.Options.Redacted
   alias NativeGossip.Topology.{Directory, LogFilter}
 
   # The key of a persistent term that lists the stopped strategies as `{supervisor, child_id}`.
@@ -30,16 +29,16 @@ defmodule NativeGossip.Upgrade do
   @spec appup(version :: String.t()) :: binary
   def appup(version) do
     # An error before the point of no return cancels the upgrade. One after it restarts the node.
-    stop = [call(:check_topologies), :point_of_no_return, call(:stop_topologies)]
-    start = [call(:start_topologies)]
+    steps = [
+      call(:check_topologies),
+      :point_of_no_return,
+      call(:stop_topologies),
+      {:load_module, __MODULE__},
+      call(:replace_code),
+      call(:start_topologies)
+    ]
 
-    # OTP uses the appup of the higher version in both directions, and the lower version may lack
-    # `replace_code/0`. So an upgrade loads this module before it calls that function, and a
-    # downgrade loads it afterwards.
-    up = stop ++ [{:load_module, __MODULE__}, call(:replace_code)] ++ start
-    down = stop ++ [call(:replace_code), {:load_module, __MODULE__}] ++ start
-
-    appup = {to_charlist(version), [{".*", up}], [{".*", down}]}
+    appup = {to_charlist(version), [{".*", steps}], [{".*", steps}]}
     IO.chardata_to_string(:io_lib.format("~tp.~n", [appup]))
   end
 
@@ -55,10 +54,6 @@ defmodule NativeGossip.Upgrade do
     children = Enum.flat_map(Directory.all(), &child!/1)
     :persistent_term.put(@stopped, Enum.uniq(:persistent_term.get(@stopped, []) ++ children))
     for {supervisor, id} <- children, do: :ok = Supervisor.terminate_child(supervisor, id)
-
-    # The version that comes next may not have `NativeGossip.Epmd`, so Erlang must stop calling
-    # it.
-    :ok = Epmd.uninstall()
     await_closed(System.monotonic_time(:millisecond) + @loops_timeout)
   end
 
@@ -77,10 +72,7 @@ defmodule NativeGossip.Upgrade do
     file = Application.app_dir(:native_gossip, "ebin/native_gossip.app")
     {:ok, [{:application, :native_gossip, keys}]} = :file.consult(file)
     modules = keys[:modules] -- [Native, __MODULE__]
-
-    # Running supervisors have child specs that refer to `Redacted`. So that module stays loaded
-    # even if the version being installed doesn't have it.
-    dropped = loaded_beside(Epmd) -- [Native, Redacted, __MODULE__ | modules]
+    dropped = loaded_beside(Epmd) -- [Native, __MODULE__ | modules]
 
     # A module with NIFs can only be loaded once the old one is gone. Without a topology, nothing
     # calls it.
@@ -98,8 +90,7 @@ defmodule NativeGossip.Upgrade do
     Enum.each(removed, &remove/1)
   end
 
-  # The application adds these when it starts, and the user may have removed them since. Versions
-  # without `LogFilter` have other ids for them, so there a missing id means nothing.
+  # The application adds these when it starts, and the user may have removed them since.
   defp removed_log_hooks do
     present = [
       log: Enum.any?(:telemetry.list_handlers([:native_gossip]), &(&1.id == @log)),
@@ -107,7 +98,7 @@ defmodule NativeGossip.Upgrade do
       filter: List.keymember?(:logger.get_primary_config().filters, LogFilter, 0)
     ]
 
-    for {hook, false} <- present, :erlang.module_loaded(LogFilter), do: hook
+    for {hook, false} <- present, do: hook
   end
 
   defp remove(:log), do: :telemetry.detach(@log)

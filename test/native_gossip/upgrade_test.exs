@@ -58,21 +58,6 @@ defmodule NativeGossip.UpgradeTest do
     end
   end
 
-  test "the child can restart after a change to a version that doesn't hide its options",
-       context do
-    beam = Beam.start_link()
-    options = [secret: @secret, multicast_if: "127.0.0.1", port: FreePort.udp()]
-    :ok = Beam.call(beam, Inside, :start_application, [[{NativeGossip, options}]])
-    other = newer_version(context.tmp_dir, [NativeGossip.Options.Redacted])
-
-    assert {:ok, []} = upgrade(beam, other, to: @newer)
-    assert [lan: strategy] = Beam.call(beam, NativeGossip, :topologies, [])
-    {:parent, supervisor} = Beam.call(beam, Process, :info, [strategy, :parent])
-    Beam.call(beam, Process, :exit, [supervisor, :kill])
-    running = fn -> Beam.call(beam, NativeGossip, :topologies, []) end
-    Await.until("it has restarted", running, &match?([lan: pid] when pid != strategy, &1))
-  end
-
   test "what the user has removed from the log stays off, and the rest stays on", context do
     beam = start(1, context)
     original = to_string(Beam.call(beam, :code, :lib_dir, [:native_gossip]))
@@ -217,7 +202,7 @@ defmodule NativeGossip.UpgradeTest do
     do: for(name <- [:lan, :wan], do: Beam.call(beam, Inside, :strategy, [name]))
 
   # The same modules and the same library, with another version, elsewhere.
-  defp newer_version(folder, without_modules \\ []) do
+  defp newer_version(folder) do
     newer = Path.join(Path.expand(folder), "native_gossip-#{@newer}")
     File.mkdir_p!(newer)
 
@@ -226,11 +211,7 @@ defmodule NativeGossip.UpgradeTest do
 
     specification = Path.join(newer, "ebin/native_gossip.app")
     {:ok, [{:application, name, keys}]} = :file.consult(specification)
-
-    keys =
-      Keyword.merge(keys, vsn: to_charlist(@newer), modules: keys[:modules] -- without_modules)
-
-    for module <- without_modules, do: File.rm!(Path.join(newer, "ebin/#{module}.beam"))
+    keys = Keyword.put(keys, :vsn, to_charlist(@newer))
     File.write!(specification, :io_lib.format("~tp.~n", [{:application, name, keys}]))
     File.write!(Path.join(newer, "ebin/native_gossip.appup"), NativeGossip.Upgrade.appup(@newer))
     newer

@@ -8,7 +8,6 @@ defmodule NativeGossip.Options.Redacted do
   # too, but it would stop working after a hot upgrade.
   #
   # Child specs outlive an upgrade, so keep this module's name, its struct and `start_link/1`.
-  # `NativeGossip.Upgrade` leaves it loaded after a downgrade to a version that lacks it.
 
   @derive {Inspect, only: [:module]}
   @enforce_keys [:module, :options]
