@@ -134,10 +134,6 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
     end
   end
 
-  # Both nodes may notice the same stall, and older versions of this library repair it without
-  # taking a lock. To keep the two from repairing at once, the node with the greater name waits
-  # for more looks.
-  defp due?(watcher) do
-    watcher.repairs < @max_repairs and watcher.same >= if(node() < watcher.peer, do: 2, else: 4)
-  end
+  # A stall that only one look has seen may be an exchange that is just beginning.
+  defp due?(watcher), do: watcher.repairs < @max_repairs and watcher.same >= 2
 end
