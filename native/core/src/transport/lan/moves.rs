@@ -119,7 +119,8 @@ impl Known {
             (IpAddr::V6(one), IpAddr::V6(two)) => (one.to_bits() ^ two.to_bits()).leading_zeros(),
             _ => return false,
         };
-        common_bits >= other.prefix_len.into()
+        // A bridge's smaller subnet may lie inside a wide one, such as 10.0.0.0/8.
+        self.prefix_len == other.prefix_len && common_bits >= other.prefix_len.into()
     }
 }
 

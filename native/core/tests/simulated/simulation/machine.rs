@@ -41,6 +41,8 @@ pub(crate) struct Packet {
 pub(crate) struct Wire {
     /// Addresses with the index of their interface. Each is in a subnet of 256 addresses.
     pub(crate) addresses: Vec<(u32, IpAddr)>,
+    /// An address whose subnet is a /8 instead.
+    pub(crate) wide: Option<IpAddr>,
     /// Seeds that the network reports as unreachable.
     pub(crate) errors: Vec<SocketAddr>,
     sent: Vec<Packet>,
@@ -56,7 +58,7 @@ impl Network for Wire {
     fn interfaces(&mut self) -> Result<Vec<ScannedAddress>, SystemError> {
         let scanned = |&(index, address): &(u32, IpAddr)| ScannedAddress {
             interface: InterfaceAddress { name: format!("if{index}"), index, address },
-            prefix_len: 24,
+            prefix_len: if self.wide == Some(address) { 8 } else { 24 },
             is_up: true,
             is_point_to_point: false,
         };
