@@ -21,12 +21,12 @@ defmodule NativeGossip.Repair.ExitWatch do
   @spec start([Otp.socket()]) :: :ok
   def start(sockets) do
     drain(sockets, @drain_polls)
-    empty = limit_full(sockets, &limit/1)
+    seen = look(unlimited(sockets), &limit/1)
 
     # When an application stops, it kills the processes that have its group leader.
     outlive_kernel = fn ->
       Process.group_leader(self(), Process.whereis(:init))
-      watch(empty, &limit/1)
+      watch(seen, &limit/1)
     end
 
     _watcher = Process.spawn(outlive_kernel, priority: :high)
@@ -41,8 +41,8 @@ defmodule NativeGossip.Repair.ExitWatch do
   def cover_shutdown_time(sockets) do
     with {:ok, [[text] | _]} <- :init.get_argument(:shutdown_time),
          {ms, []} <- :string.to_integer(text) do
-      limit = &(TcpInfo.read(&1) && set_timeout(&1, max(ms, @timeout)))
-      _watcher = Process.spawn(fn -> watch(sockets, limit) end, [:link, priority: :high])
+      watch = fn -> watch(unlimited(sockets), &set_timeout(&1, max(ms, @timeout))) end
+      _watcher = Process.spawn(watch, [:link, priority: :high])
       :ok
     else
       _no_limit -> :ok
@@ -63,7 +63,11 @@ defmodule NativeGossip.Repair.ExitWatch do
     end
   end
 
-  defp set_timeout(socket, ms), do: Otp.put_raw_option(socket, RetryCap.user_timeout(), ms)
+  defp set_timeout(socket, ms) do
+    if TcpInfo.read(socket),
+      do: Otp.put_raw_option(socket, RetryCap.user_timeout(), ms),
+      else: :ok
+  end
 
   defp drain(sockets, polls) do
     full = sockets |> Enum.filter(&Otp.holds_data?/1) |> Otp.only_open()
@@ -76,28 +80,32 @@ defmodule NativeGossip.Repair.ExitWatch do
     :ok
   end
 
-  defp limit_full(sockets, limit) do
-    {full, empty} = Enum.split_with(sockets, &Otp.holds_data?/1)
-    Enum.each(full, limit)
-    empty
+  defp unlimited(sockets), do: Map.new(sockets, &{&1, false})
+
+  # `seen` says for each socket whether its port held data at the last look.
+  defp look(seen, limit) do
+    Map.new(seen, fn {socket, held?} ->
+      holds? = Otp.holds_data?(socket)
+      if holds? and not held?, do: limit.(socket)
+      if held? and not holds?, do: set_timeout(socket, 0)
+      {socket, holds?}
+    end)
   end
 
   # A port can fill for as long as its connection is up. The VM may exit just after that has
   # ended, so a :nodedown cuts the pause short.
-  defp watch(sockets, limit) do
+  defp watch(seen, limit) do
     _ = :net_kernel.monitor_nodes(true, node_type: :all)
-    poll(sockets, limit)
+    poll(seen, limit)
   end
 
-  defp poll([], _limit), do: :ok
-
-  defp poll(sockets, limit) do
+  defp poll(seen, limit) do
     receive do
       _change -> :ok
     after
       @poll -> :ok
     end
 
-    sockets |> limit_full(limit) |> poll(limit)
+    seen |> look(limit) |> poll(limit)
   end
 end

@@ -89,7 +89,7 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     Await.until("it has arrived", arrived, &(&1 == {:message_queue_len, 1}))
   end
 
-  test "a child under :kernel_safe_sup stops, and a port that fills later gets a timeout",
+  test "a child under :kernel_safe_sup stops, and only a full port has a timeout",
        context do
     [one, peer] = beams = Enum.map(1..2, &Lan.room(Lan.host(context.network, &1)))
     Beam.prepare_topology(one)
@@ -111,6 +111,9 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     on_exit(fn -> OsProcess.kill(peer.os_pid) end)
     Load.flood(one, peer)
     Await.until("it has a timeout", fn -> timeout_ms(one, peer) end, &(&1 == 8_000))
+
+    OsProcess.signal(peer.os_pid, "CONT")
+    Await.until("it has none again", fn -> timeout_ms(one, peer) end, &(&1 == 0))
   end
 
   test "stopping only a topology gives no timeout to a healthy connection", context do
