@@ -205,7 +205,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
     if watcher, do: Process.exit(watcher, :kill)
 
     unfinished = Map.delete(state.unfinished, peer)
-    :ets.match_delete(__MODULE__, {{:global_stuck, %{node: peer}}})
+    for {_name, %{node: ^peer}} = event <- warnings(), do: :ets.delete(__MODULE__, event)
     if unfinished == %{}, do: :ets.delete_all_objects(__MODULE__)
 
     state = %{state | watchers: watchers, unfinished: unfinished}
