@@ -2,7 +2,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   @moduledoc false
   # Implements `NativeGossip.check!/2`. It only reads the state of this node.
 
-  alias NativeGossip.{Otp, Probe}
+  alias NativeGossip.{Native, Otp, Probe}
   alias NativeGossip.Diagnosis.{Causes, HeldStart, Snapshot, StatusRules, Thresholds}
   alias NativeGossip.Options.{Arguments, Redacted, Type}
   alias NativeGossip.Output.Words
@@ -57,7 +57,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
 
   defp take(entry) do
     with {:ok, snapshot} <- Snapshot.take(entry, :causes),
-         do: {:ok, Map.put(snapshot, :dials_all?, Entry.connects_by_erlang?(entry))}
+         do: {:ok, Map.put(snapshot, :entry, entry)}
   end
 
   # If none has joined, the one that has come furthest has the most telling error.
@@ -130,7 +130,8 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   defp missing_peers(%{status: status} = snapshot) do
     names = for peer <- snapshot.peers, missing?(peer, snapshot), do: peer.name
 
-    if names != [] and snapshot.dials_all? and Otp.Global.takes_part?(node()) do
+    if names != [] and Entry.connects_by_erlang?(snapshot.entry) and
+         Otp.Global.takes_part?(node()) do
       others = Words.list(names, &Words.node_name/1)
       problem = "topology #{inspect(status.topology)} hears #{others}, but isn't connected there"
       {:error, join([problem | causes(status)])}
@@ -138,19 +139,23 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   end
 
   # Anyone can send unsigned heartbeats, so a stranger's mustn't fail a deploy.
-  defp missing?(peer, %{status: status, setup: setup}) do
+  defp missing?(peer, %{status: status} = snapshot) do
     peer.heartbeat_form in [:sealed, :signed] and
       peer.state not in [:connected, :leaving, :left, :down] and
-      Thresholds.recent?(peer.heard_ms, status.interval_ms) and not other_cluster?(peer, setup)
+      Thresholds.recent?(peer.heard_ms, status.interval_ms) and not outsider?(peer, snapshot)
   end
 
   # A node with another cookie or another kind of name joins none of this cluster's nodes, so it
-  # causes no cuts. Both show without a probe too.
-  defp other_cluster?(peer, setup) do
+  # causes no cuts. Nor does one that the cluster doesn't allow, or a console, which has no port.
+  # All of that shows without a probe too.
+  defp outsider?(%{name: name} = peer, %{entry: entry, setup: setup}) do
     domain = if setup.name_kind == :long, do: :longnames, else: :shortnames
+    allowed = Enum.map(Otp.allowed(), &to_string/1)
 
-    peer.cause == :cookie or match?({:cookie, _said}, Causes.last_attempt(peer.name)) or
-      not Probe.fits?(domain, NodeName.host(peer.name))
+    peer.cause == :cookie or match?({:cookie, _said}, Causes.last_attempt(name)) or
+      not Probe.fits?(domain, NodeName.host(name)) or
+      (allowed != [] and name not in allowed) or
+      match?(%{port: 0}, Native.place(entry.native, name))
   end
 
   defp check_joined({:error, exception}), do: {:error, exception.message}

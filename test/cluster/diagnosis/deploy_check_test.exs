@@ -56,6 +56,18 @@ defmodule NativeGossip.Cluster.Diagnosis.DeployCheckTest do
     Await.until("it passes", fn -> check(one) end, &(&1 == :ok))
   end
 
+  test "it ignores a node that isn't allowed, and a console that dials no node", context do
+    [here, there] = Enum.map(1..2, &Lan.host(context.network, &1))
+    [one, two] = beams = [Lan.beam(here), Lan.beam(there)]
+    console = Lan.beam(there, name: "console", args: ~w(-dist_listen false))
+    Beam.call_all(beams, :net_kernel, :allow, [[one.name, two.name, console.name]])
+
+    Enum.each([Lan.beam(there, name: "stranger") | beams], &Lan.child/1)
+    Lan.child(console, connect: {:erlang, :is_atom, []})
+    await_heard(one, 3)
+    Await.until("it passes", fn -> check(one) end, &(&1 == :ok))
+  end
+
   test "it fails if the secret was forgotten, unless another topology has one", context do
     host = Lan.host(context.network, 1)
     [one, _two] = beams = for name <- ~w(a b), do: Lan.beam(host, name: name)
