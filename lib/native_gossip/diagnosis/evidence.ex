@@ -52,23 +52,11 @@ defmodule NativeGossip.Diagnosis.Evidence do
   defp target(%{epmd_port: port}) when port != nil, do: "{epmd}"
   defp target(_facts), do: "{host}"
 
-  @doc """
-  The name of the interface that the route to another host takes. Connecting a UDP socket makes
-  the OS choose the route, and sends nothing. The socket closes when the calling process ends.
-  """
+  @doc "The name of the interface that the route to another host takes."
   @spec route(:inet.ip_address()) :: String.t() | nil
   def route(address) do
-    family = Address.family(address)
-
-    with false <- Address.local?(address),
-         {:ok, socket} <- :gen_udp.open(0, [family, active: false]),
-         :ok <- :gen_udp.connect(socket, address, 9),
-         {:ok, {source, _port}} <- :inet.sockname(socket) do
-      Enum.find_value(Address.interfaces(family), fn interface ->
-        if interface.address == source, do: interface.name
-      end)
-    else
-      _none -> nil
-    end
+    source = if not Address.local?(address), do: Address.source_for(address)
+    interfaces = Address.interfaces(Address.family(address))
+    Enum.find_value(interfaces, &if(&1.address == source, do: &1.name))
   end
 end

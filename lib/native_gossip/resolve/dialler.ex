@@ -107,14 +107,9 @@ defmodule NativeGossip.Resolve.Dialler do
 
   defp candidates(%{family: family} = target, place, lookup, patience) do
     host = List.to_string(target.host)
-
-    # A name server that is down also ends with `:nxdomain`, so only an address counts after that.
-    lookup =
-      if Vpn.awaits_name?(host, family, lookup),
-        do: with({:error, _reason} <- resolve(target, patience), do: lookup),
-        else: lookup
-
-    place = Vpn.confine(place, host, family, lookup)
+    awaits? = Vpn.awaits_name?(host, family, lookup)
+    lookup = if awaits?, do: Vpn.await_name(host, family, patience), else: lookup
+    place = %{place | addresses: Vpn.confine(place.addresses, host, family, lookup)}
     {lookup, Route.candidates(address_or_nil(lookup), place, family)}
   end
 

@@ -165,6 +165,22 @@ defmodule NativeGossip.Util.Address do
     Enum.zip_with(Tuple.to_list(address), Tuple.to_list(mask), &Bitwise.band/2)
   end
 
+  @doc """
+  The address from which this host sends to another one, or nil without a route. Connecting a UDP
+  socket makes the OS choose it, and sends nothing.
+  """
+  @spec source_for(:inet.ip_address()) :: :inet.ip_address() | nil
+  def source_for(address) do
+    with {:ok, socket} <- :gen_udp.open(0, [family(address), active: false]),
+         local = with(:ok <- :gen_udp.connect(socket, address, 9), do: :inet.sockname(socket)),
+         :ok <- :gen_udp.close(socket),
+         {:ok, {source, _port}} <- local do
+      source
+    else
+      {:error, _reason} -> nil
+    end
+  end
+
   @doc "This host's interfaces, once for each address. Empty if a sandbox hides them."
   @spec interfaces(family) :: [%{name: String.t(), address: :inet.ip_address(), flags: [atom]}]
   def interfaces(family) do

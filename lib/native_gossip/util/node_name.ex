@@ -20,6 +20,10 @@ defmodule NativeGossip.Util.NodeName do
   @spec host(String.t() | node | nil) :: String.t()
   def host(node), do: List.last(parts(node))
 
+  @doc "Whether a host, or the name of a node, is an address or has a dot."
+  @spec long?(String.t()) :: boolean
+  def long?(host), do: String.contains?(host, [".", ":"])
+
   defp parts(node), do: String.split("#{node}", "@")
 
   @doc """

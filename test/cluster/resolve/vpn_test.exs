@@ -6,7 +6,7 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
   alias NativeGossip.Dev.Network.{Filter, Host}
-  alias NativeGossip.Test.Requirement
+  alias NativeGossip.Test.{NameServer, Requirement}
 
   @moduletag :tmp_dir
 
@@ -28,6 +28,9 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
 
   defp bring_up_vpn(context),
     do: Namespace.ip(context.here.enter, ["route add 100.64.0.2 dev eth0"])
+
+  defp add_tunnel(host),
+    do: Namespace.ip(host.enter, ["tuntap add vpn0 mode tun", "addr add 100.64.0.9/32 dev vpn0"])
 
   defp dialled(beam, peer),
     do: Beam.call(beam, NativeGossip.Topology.Distribution, :remote_address, [peer.name])
@@ -55,8 +58,7 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
   @tag skip: Requirement.netns() || Requirement.tunnel()
   test "a host with a tunnel waits for a name with a dot that resolves slowly", context do
     bring_up_vpn(context)
-    tunnel = ["tuntap add vpn0 mode tun", "addr add 100.64.0.9/32 dev vpn0"]
-    Namespace.ip(context.here.enter, tunnel)
+    add_tunnel(context.here)
     only_listens = [connect: {:erlang, :is_atom, []}]
     one = start(context.here, "room9.vpn.test", only_listens)
     other = start(context.there, "room2.vpn.test", only_listens)
@@ -71,5 +73,31 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
     Beam.call(one, :timer, :apply_after, [1_000, :sys, :resume, [:inet_gethost_native]])
     assert Beam.call(one, Node, :connect, [other.name])
     assert dialled(one, other) == @vpn
+  end
+
+  @tag skip: Requirement.netns() || Requirement.tunnel()
+  test "it falls back if the name turns out not to exist, but not if its server fails", context do
+    add_tunnel(context.here)
+    zone = %{{"gone.vpn.test", :a} => :servfail}
+    {server, here} = NameServer.start(context.here, context.tmp_dir, zone)
+    NameServer.delay(server, 400)
+    only_listens = [connect: {:erlang, :is_atom, []}]
+    one = start(here, "100.64.0.9", only_listens)
+    other = start(context.there, "gone.vpn.test", only_listens)
+    Await.until("it is heard", fn -> Lan.status(one).counters.accepted end, &(&1 > 2))
+    refute Beam.call(one, Node, :connect, [other.name])
+
+    NameServer.put(server, %{})
+    Await.until("it connects", fn -> Beam.call(one, Node, :connect, [other.name]) end, & &1)
+  end
+
+  test "a stale record gives way if this node is named on the heartbeats' network", context do
+    zone = %{{"stale.pods.test", :a} => [{10, 99, 0, 2}]}
+    {_server, here} = NameServer.start(context.here, context.tmp_dir, zone)
+    one = here |> Lan.beam(name: "z", args: Lan.resolve_flag()) |> Lan.child()
+    other = start(context.there, "stale.pods.test")
+
+    Mesh.await([one, other])
+    assert dialled(one, other) == {10, 77, 0, 2}
   end
 end
