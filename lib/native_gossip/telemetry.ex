@@ -69,6 +69,8 @@ defmodule NativeGossip.Telemetry do
   *exact* event is emitted each time, so you can count it. One that is *thinned out* tells you
   about a problem, but not how often it occurred.
 
+  A later version may add events, fields and reasons, so let your handlers ignore unknown ones.
+
   To match the events of one incident, use `node_atom`. The field `node` is a string in some
   events and an atom in others. libcluster also emits `[:libcluster, :connect_node, :ok | :error]`
   for each attempt to connect.

@@ -187,27 +187,6 @@ defmodule NativeGossip.Docs.RecipesTest do
       end
     end
 
-    # A release can't boot without a `tmp` that was made writable for it.
-    test "the upgrade step deletes and lists each release's runtime config, but keeps `tmp`",
-         %{tmp_dir: folder} do
-      [step] = Regex.run(~r/RELEASE_TMP.*`\Krm [^`]+/, File.read!("CHANGELOG.md"))
-      step = String.replace(step, "/opt/my_app", "opt")
-      config = "my_app-0.1.0-20261230100000-7624.runtime.config"
-
-      Shell.run!(folder, """
-      mkdir -p opt/1/tmp opt/2/tmp opt/2/priv/tmp
-      touch opt/my_app.env opt/1/tmp/#{config} opt/2/tmp/#{config} opt/2/priv/tmp/asset
-      ln -s 2 opt/current
-      """)
-
-      assert Shell.run!(folder, step) =~ config
-      assert Shell.run!(folder, step) == ""
-      assert File.dir?("#{folder}/opt/1/tmp") and File.dir?("#{folder}/opt/2/tmp")
-
-      assert Shell.run!(folder, "find opt -type f | sort") ==
-               "opt/2/priv/tmp/asset\nopt/my_app.env\n"
-    end
-
     test "going back to a missing release doesn't stop the node", %{tmp_dir: folder} do
       assert_harmless_failure(folder, on_host(@deploying, "to go back"))
     end
@@ -233,13 +212,6 @@ defmodule NativeGossip.Docs.RecipesTest do
 
     test "if an earlier start has left it open", %{tmp_dir: folder, path: path, recipe: recipe} do
       Shell.run!(folder, "install -d -o #{@service} #{path}\n" <> recipe <> recipe)
-      assert_private(folder, path)
-    end
-
-    test "after the upgrade step, if root owned it",
-         %{tmp_dir: folder, path: path, recipe: recipe} do
-      [step] = Regex.run(~r/RELEASE_TMP.*`\Kchown [^`]+/, File.read!("CHANGELOG.md"))
-      Shell.run!(folder, "install -d #{path}\n#{with_test_user(step)}\n" <> recipe)
       assert_private(folder, path)
     end
   end

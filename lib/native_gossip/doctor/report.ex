@@ -52,7 +52,7 @@ defmodule NativeGossip.Doctor.Report do
 
   @doc """
   Formats the report as one line of JSON, with the keys `ok`, `nodes_heard`, `findings`, `notes`
-  and `facts`.
+  and `facts`. `nodes_heard` leaves out the doctor's own node, and those that have stopped.
 
   ## Examples
 

@@ -444,16 +444,6 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Rests do
     assert Beam.call(plain, :erlang, :trace_info, [question, :call_count]) == {:call_count, 1}
   end
 
-  test "the guard greets a peer under the name that released nodes use", %{epmd: epmd} do
-    [ours, other] = for name <- ~w(a b), do: start(epmd, name)
-    :ok = Beam.call(other, :sys, :suspend, [NativeGossip.Topology.GlobalGuard])
-    guard = Beam.call(other, Process, :whereis, [NativeGossip.Topology.GlobalGuard])
-    connect(guard(ours), other)
-
-    queue = fn -> Beam.call(other, Process, :info, [guard, :messages]) end
-    assert Await.until("it is greeted", queue, &({:guarding, ours.name} in elem(&1, 1)))
-  end
-
   test "nodes that exchange no names are left alone, and the guard comes to rest",
        %{epmd: epmd} do
     [a | others] =

@@ -2,9 +2,8 @@
 //! heartbeats.
 //!
 //! Today's stock strategy ignores a heartbeat with any byte after the term. So it gets a *stock
-//! copy*, which only has the name. Copies double our packets, and our own releases before 0.4.0
-//! mistake them for a stock node's heartbeats. So we only send them while a stock node may be
-//! listening.
+//! copy*, which only has the name. Copies double our packets, so we only send them while a stock
+//! node may be listening.
 
 use std::time::Duration;
 
