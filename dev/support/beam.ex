@@ -30,10 +30,10 @@ defmodule NativeGossip.Dev.Beam do
   Starts a node with the calling VM's code; it ends with the calling process.
 
   Options: `:name` (`"n1@10.77.0.1"`, or a short one, `"n1@host"`; without it the node is not
-  alive), `:cookie` (`"native_gossip"`; nil for no flag), `:enter`, a command line in front of it, as that of
-  `nsenter`, `:epmd_port`, `:args`, more arguments for `erl`, `:env`, more of its environment,
-  `:applications` to start, `:stderr`, a file for its standard error (ours), `:code`, folders that
-  replace this project's own in the code path.
+  alive), `:cookie` (`"native_gossip"`; nil for no flag), `:enter`, a command line in front of it,
+  as that of `nsenter`, `:epmd_port`, `:args`, more arguments for `erl`, `:env`, more of its
+  environment, `:applications` to start, `:stderr`, a file for its standard error (ours), `:code`,
+  folders that replace this project's own in the code path.
   """
   @spec start_link(keyword) :: t
   def start_link(options \\ []) do

@@ -21,9 +21,9 @@ defmodule NativeGossip.Finding do
   | `facts` | the values behind `seen`, for debugging |
 
   The tables show the advice for a node without options. A real node leaves out what its setup
-  rules out, and [Troubleshooting](troubleshooting.md#findings) has the rarer causes. Some warnings
-  become infos where they seem harmless, such as another cluster's packets on a node that has
-  peers.
+  rules out, and [Troubleshooting](troubleshooting.md#findings) has the rarer causes. Some
+  warnings become infos where they seem harmless, such as another cluster's packets on a node that
+  has peers.
 
   ## This host
 

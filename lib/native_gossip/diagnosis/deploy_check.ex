@@ -116,8 +116,8 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
     end
   end
 
-  # Nodes that share a host find each other without the secret, so they look joined. While a secret
-  # is being added, the old child runs beside a new one that has it.
+  # Nodes that share a host find each other without the secret, so they look joined. While a
+  # secret is being added, the old child runs beside a new one that has it.
   defp missing_secret(%{status: status}) do
     finding = Enum.find(status.findings, &match?(%{code: :local_only, level: :warning}, &1))
 

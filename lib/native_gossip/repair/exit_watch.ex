@@ -9,8 +9,8 @@ defmodule NativeGossip.Repair.ExitWatch do
   alias NativeGossip.Otp
   alias NativeGossip.Repair.{RetryCap, TcpInfo}
 
-  # All times are in ms. Linux closes a socket with this `TCP_USER_TIMEOUT` once its peer has taken
-  # no data for that long. Docker kills a VM after 10 s.
+  # All times are in ms. Linux closes a socket with this `TCP_USER_TIMEOUT` once its peer has
+  # taken no data for that long. Docker kills a VM after 10 s.
   @timeout 8_000
 
   # The ports get 250 ms to drain.

@@ -188,9 +188,9 @@ defmodule NativeGossip.Repair.NameExchange do
   end
 
   @doc """
-  Restarts a stalled exchange if it can finish now. The restart has a cost: the two nodes lack each
-  other's names for about a second, and lose the locks that they hold on each other. If that would
-  free a lock for a second process, nothing is done, and the result is `:locked`.
+  Restarts a stalled exchange if it can finish now. The restart has a cost: the two nodes lack
+  each other's names for about a second, and lose the locks that they hold on each other. If that
+  would free a lock for a second process, nothing is done, and the result is `:locked`.
 
   The exchange can only finish if all nodes answer, and if it gets the lock on all of them.
   `global` only tries for that lock once a second, so frequent registrations could keep it out.
@@ -206,8 +206,8 @@ defmodule NativeGossip.Repair.NameExchange do
     end
   end
 
-  # If both ends restarted at once, each would keep cancelling the other's handshake. So they share
-  # a lock on one of them.
+  # If both ends restarted at once, each would keep cancelling the other's handshake. So they
+  # share a lock on one of them.
   defp restart_alone(peer, stall) do
     restart = fn -> take_lock(stall.lock, @lock_tries) and restart_locked(peer, stall) end
     :global.trans({@repair_lock, self()}, restart, [min(node(), peer)], 0)
@@ -232,9 +232,10 @@ defmodule NativeGossip.Repair.NameExchange do
 
   defp would_free_lock?(peer), do: holds_only_on?(node(), peer) or holds_only_on?(peer, node())
 
-  # A lock that the holder also has on its own node survives the restart there. Locks are taken and
-  # released node by node, so one only counts if it is on `other` both before and after the look at
-  # the holder's node. The locks of `global` itself and of this repair guard nothing of the user's.
+  # A lock that the holder also has on its own node survives the restart there. Locks are taken
+  # and released node by node, so one only counts if it is on `other` both before and after the
+  # look at the holder's node. The locks of `global` itself and of this repair guard nothing of
+  # the user's.
   defp holds_only_on?(holder, other) do
     [before, own, later] = for node <- [other, holder, other], do: Global.locks(node, holder)
     own = MapSet.new(own, &{&1.resource, &1.pid})

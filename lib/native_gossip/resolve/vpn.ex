@@ -1,8 +1,8 @@
 defmodule NativeGossip.Resolve.Vpn do
   @moduledoc false
-  # Keeps connections inside a VPN. A node's name may lead into one on purpose, while its heartbeats
-  # come over the LAN. If a dial fell back to their address whenever the VPN is late, the connection
-  # would stay on the LAN, in plain text.
+  # Keeps connections inside a VPN. A node's name may lead into one on purpose, while its
+  # heartbeats come over the LAN. If a dial fell back to their address whenever the VPN is late,
+  # the connection would stay on the LAN, in plain text.
   #
   # No interface shows that an address belongs to a VPN that isn't up yet. So the rule covers each
   # private address that someone has chosen for a node.
@@ -53,7 +53,9 @@ defmodule NativeGossip.Resolve.Vpn do
     end
   end
 
-  @doc "Whether a lookup has no answer yet, but the name may well lead into a tunnel of this host."
+  @doc """
+  Whether a lookup has no answer yet, but the name may well lead into a tunnel of this host.
+  """
   @spec awaits_name?(host :: String.t(), Address.family(), lookup) :: boolean
   def awaits_name?(host, family, lookup) do
     lookup == {:error, :timeout} and NodeName.long?(host) and
@@ -64,8 +66,8 @@ defmodule NativeGossip.Resolve.Vpn do
     do: :pointtopoint in interface.flags and Address.private?(interface.address)
 
   @doc """
-  Waits for the lookup of a name. Erlang also returns `:nxdomain` if no name server answers, as when
-  that is inside the VPN. Here, that is `:timeout`.
+  Waits for the lookup of a name. Erlang also returns `:nxdomain` if no name server answers, as
+  when that is inside the VPN. Here, that is `:timeout`.
   """
   @spec await_name(host :: String.t(), Address.family(), timeout) :: lookup
   def await_name(host, family, timeout) do

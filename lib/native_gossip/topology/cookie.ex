@@ -27,8 +27,8 @@ defmodule NativeGossip.Topology.Cookie do
   end
 
   @doc """
-  Whether the topology doesn't dial the node, and no other one does that instead, as while a secret
-  is being added.
+  Whether the topology doesn't dial the node, and no other one does that instead, as while a
+  secret is being added.
   """
   @spec keeps_out?(Entry.t(), node | String.t()) :: boolean
   def keeps_out?(entry, node), do: withheld?(entry, node) and withheld_by_all?(node)

@@ -140,8 +140,8 @@ defmodule NativeGossip.Util.Address do
   def on_link?(address), do: family(address) == :inet and subnet(address) != nil
 
   @doc """
-  Whether two addresses are in the same subnet of this host. If subnets overlap, an address belongs
-  to the smallest, as it does for routing.
+  Whether two addresses are in the same subnet of this host. If subnets overlap, an address
+  belongs to the smallest, as it does for routing.
   """
   @spec same_subnet?(:inet.ip_address(), :inet.ip_address()) :: boolean
   def same_subnet?(one, other) do

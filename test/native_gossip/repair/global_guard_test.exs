@@ -306,7 +306,7 @@ defmodule NativeGossip.Repair.GlobalGuardTest.HeldLock do
   use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
   for side <- [:guard, :peer] do
-    test "a repair waits for a lock that the #{side} holds only on the other node", %{epmd: epmd} do
+    test "it waits for a lock that the #{side} holds only on the other node", %{epmd: epmd} do
       [a, b] = beams = for name <- ~w(a b), do: start(epmd, name)
       [holder, other] = if unquote(side == :guard), do: [a, b], else: [b, a]
       connect(a, b)
