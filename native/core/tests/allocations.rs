@@ -42,7 +42,13 @@ fn trailer(peer: u32, seq: u32) -> Trailer {
 fn sealed(secret: &str, peer: u32, trailer: &Trailer) -> Vec<u8> {
     let ring = Keyring::new(&config(&[secret]).secrets, None);
     let seq = trailer.signed.as_ref().map_or(0, |signed| signed.seq);
-    packet::encode_with_trailer(&name(peer), trailer, &ring, Form::Sealed(iv(peer, seq)))
+    packet::encode_with_trailer(
+        &name(peer),
+        [10, 0, 0, 1].into(),
+        trailer,
+        &ring,
+        Form::Sealed(iv(peer, seq)),
+    )
 }
 
 fn signed(peer: u32, seq: u32) -> Vec<u8> {

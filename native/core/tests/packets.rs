@@ -158,7 +158,13 @@ fn trailer() -> Trailer {
 fn a_signed_packet_is_refused_if_any_bit_flips_or_it_is_cut() {
     let ring = Keyring::new(&strict().secrets, Some(CLUSTER));
     for form in [Form::Plain, Form::Sealed([7; 16])] {
-        let whole = packet::encode_with_trailer(&node("web@host"), &trailer(), &ring, form);
+        let whole = packet::encode_with_trailer(
+            &node("web@host"),
+            [10, 0, 0, 1].into(),
+            &trailer(),
+            &ring,
+            form,
+        );
         let is_accepted = |packet: &[u8]| {
             matches!(receive(&mut engine(strict()), START, packet), Received::Peer(_))
         };
@@ -191,7 +197,13 @@ fn a_packet_that_breaks_several_rules_is_refused_for_the_first() {
         (Refusal::Stale, "web@host", &stale, &ours),
     ];
     for (cause, name, trailer, ring) in cases {
-        let packet = packet::encode_with_trailer(&node(name), trailer, ring, Form::Plain);
+        let packet = packet::encode_with_trailer(
+            &node(name),
+            [10, 0, 0, 1].into(),
+            trailer,
+            ring,
+            Form::Plain,
+        );
         let received = receive(&mut engine(strict()), START, &packet);
         assert_eq!(received, Received::Refused(cause));
     }

@@ -201,6 +201,6 @@ impl Senders {
             mentions: Default::default(),
         });
         let trailer = Trailer { is_leaving: false, stamp, label: self.label, signed };
-        packet::encode_with_trailer(name, &trailer, &self.ring, Form::Sealed(iv))
+        packet::encode_with_trailer(name, HOST.into(), &trailer, &self.ring, Form::Sealed(iv))
     }
 }

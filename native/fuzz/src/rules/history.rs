@@ -175,8 +175,13 @@ impl History {
             label: Label::default(),
             signed: (!self.keyring.is_empty()).then_some(signed),
         };
-        let packet =
-            packet::encode_with_trailer(&sender.name, &trailer, &self.keyring, Form::Plain);
+        let packet = packet::encode_with_trailer(
+            &sender.name,
+            [10, 0, 0, 1].into(),
+            &trailer,
+            &self.keyring,
+            Form::Plain,
+        );
         self.hear(&packet);
         self.packets.push(packet);
     }
