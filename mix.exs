@@ -48,7 +48,7 @@ defmodule NativeGossip.MixProject do
   defp developing?, do: Mix.env() in [:dev, :test]
 
   # Without Hex a single dependency on it stops every mix command, so each source is whole.
-  # telemetry is named only beside the libcluster of Hex: a path brings its own along.
+  # jason and telemetry are named only beside the libcluster of Hex: a path brings its own along.
   defp libcluster_from_path_hex_or_stand_in do
     cond do
       path = libcluster_path() -> [{:libcluster, path: path}]
@@ -91,7 +91,9 @@ defmodule NativeGossip.MixProject do
     """
   end
 
-  defp from_hex, do: [{:libcluster, "~> 3.3"}, {:telemetry, "~> 1.0"}] ++ ex_doc(Mix.env())
+  defp from_hex do
+    [{:libcluster, "~> 3.3"}, {:jason, "~> 1.3"}, {:telemetry, "~> 1.0"}] ++ ex_doc(Mix.env())
+  end
 
   # `mix deps.get` fetches the dependencies of all environments, so `only` isn't enough.
   defp ex_doc(:docs), do: [{:ex_doc, "~> 0.34", only: :docs, runtime: false}]

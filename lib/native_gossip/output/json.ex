@@ -1,7 +1,6 @@
 defmodule NativeGossip.Output.Json do
   @moduledoc false
-  # A small JSON encoder for the doctor's report and the cluster map. Elixir only includes one
-  # since 1.18, and these two uses don't justify a dependency.
+  # Turns results into JSON, or into plain data for the user's own encoder.
 
   alias NativeGossip.Output.Words
 
@@ -12,7 +11,25 @@ defmodule NativeGossip.Output.Json do
       ~S({"a":[1,null,true,"b"],"c":"10.0.0.5:4000"})
   """
   @spec encode(term) :: String.t()
-  def encode(term), do: term |> plain() |> to_iodata() |> IO.iodata_to_binary()
+  def encode(term), do: term |> prepare() |> jason()
+
+  # Names come from the network, and some characters beyond ASCII control a terminal.
+  defp jason(term), do: Jason.encode!(term, escape: :unicode_safe)
+
+  # Each map is encoded at once, so that a large result never exists twice as terms. Since OTP 26,
+  # the order of a map's keys differs from one VM to the next.
+  defp prepare(map) when is_map(map) and not is_struct(map) do
+    pairs = for {key, value} <- List.keysort(Map.to_list(map), 0), do: {key, prepare(value)}
+    Jason.Fragment.new(jason(%Jason.OrderedObject{values: pairs}))
+  end
+
+  defp prepare(list) when is_list(list), do: Enum.map(list, &prepare/1)
+
+  defp prepare(text) when is_binary(text),
+    do: if(String.valid?(text), do: text, else: inspect(text))
+
+  defp prepare(term) when is_struct(term) or is_tuple(term), do: prepare(plain(term))
+  defp prepare(number_or_atom), do: number_or_atom
 
   @doc """
   Prepares a term for any encoder: structs become maps, addresses strings, and other tuples lists.
@@ -33,36 +50,4 @@ defmodule NativeGossip.Output.Json do
   end
 
   def plain(other), do: other
-
-  defp to_iodata(nil), do: "null"
-  defp to_iodata(simple) when is_boolean(simple) or is_number(simple), do: to_string(simple)
-  defp to_iodata(atom) when is_atom(atom), do: to_iodata(Atom.to_string(atom))
-
-  defp to_iodata(list) when is_list(list) do
-    [?[, Enum.map_intersperse(list, ?,, &to_iodata/1), ?]]
-  end
-
-  defp to_iodata(%{} = map) do
-    pairs = for {key, value} <- Enum.sort(map), do: [to_iodata("#{key}"), ?:, to_iodata(value)]
-    [?{, Enum.intersperse(pairs, ?,), ?}]
-  end
-
-  defp to_iodata(text) when is_binary(text) do
-    if String.valid?(text) do
-      escaped = for <<character::utf8 <- text>>, into: "", do: escape(character)
-      [?", escaped, ?"]
-    else
-      to_iodata(inspect(text))
-    end
-  end
-
-  defp escape(character) when character in [?", ?\\], do: <<?\\, character>>
-
-  # Control characters, and U+2028 and U+2029, which JavaScript takes for line breaks.
-  defp escape(character)
-       when character < 32 or character in 127..159 or character in [0x2028, 0x2029] do
-    "\\u" <> Base.encode16(<<character::16>>)
-  end
-
-  defp escape(character), do: <<character::utf8>>
 end

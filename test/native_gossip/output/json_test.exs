@@ -20,11 +20,15 @@ defmodule NativeGossip.Output.JsonTest do
     end
   end
 
-  test "quotes, backslashes and controls are escaped, and other letters are not" do
+  test "the keys of a large map are sorted too" do
+    keys = Enum.map(10..99, &"k#{&1}")
+    json = Json.encode(%{inner: Map.new(keys, &{String.to_atom(&1), 0})})
+    assert List.flatten(Regex.scan(~r/k\d+/, json)) == keys
+  end
+
+  test "no character can end a string, control a terminal, or break a line of JavaScript" do
     assert Json.encode(~S(a"b\c)) == ~S("a\"b\\c")
-    assert Json.encode("\n\t\0\d") == ~S("\u000A\u0009\u0000\u007F")
-    assert Json.encode("é ✓ 🦀") == ~s("é ✓ 🦀")
-    assert Json.encode("\u2028\u2029") == ~S("\u2028\u2029")
+    assert Json.encode("\e\u009B\u2028\u202E") == ~S("\u001B\u009B\u2028\u202E")
     assert Json.encode(%{~S(") => 1}) == ~S({"\"":1})
   end
 
@@ -38,9 +42,5 @@ defmodule NativeGossip.Output.JsonTest do
     assert Json.encode({1_000, 0, 0, 5}) == "[1000,0,0,5]"
     assert Json.encode({:unsent, :eperm}) == ~S(["unsent","eperm"])
     assert Json.encode(1..2) == ~S({"first":1,"last":2,"step":1})
-  end
-
-  test "the control characters 127 to 159 are escaped" do
-    assert Json.encode("~\u007F\u009B\u009F¡") == ~S("~\u007F\u009B\u009F¡")
   end
 end
