@@ -27,6 +27,7 @@ defmodule NativeGossip.Peer do
   import NativeGossip.Output.Words
 
   alias NativeGossip.Probe
+  alias NativeGossip.Options.{Redacted, Size}
   alias NativeGossip.Output.Json
 
   @enforce_keys [
@@ -121,8 +122,11 @@ defmodule NativeGossip.Peer do
 
   @titles ["name", "state", "heard", "from", "interface", "sends", "lost", "clock"]
 
+  # That is twice the greatest `max_peers`.
+  @max_rows 200_000
+
   @doc """
-  Formats peers as a table for `IO.puts/1`.
+  Formats up to 200,000 peers as a table for `IO.puts/1`.
 
   ## Examples
 
@@ -132,7 +136,13 @@ defmodule NativeGossip.Peer do
 
   """
   @spec table([t]) :: String.t()
-  def table(peers), do: [@titles | Enum.map(peers, &row/1)] |> columns() |> Enum.join("\n")
+  def table(peers) when length(peers) <= @max_rows,
+    do: [@titles | Enum.map(peers, &row/1)] |> columns() |> Enum.join("\n")
+
+  def table(other) do
+    got = Size.excess(other, @max_rows) || Redacted.show(other)
+    raise ArgumentError, "expected a list of peers, got: #{got}"
+  end
 
   defp row(peer) do
     [

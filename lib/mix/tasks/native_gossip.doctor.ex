@@ -83,7 +83,7 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
   defp doctor_options(flags) do
     given =
       Enum.flat_map(flags, fn
-        {:topology, name} -> [topology: String.to_atom(name)]
+        {:topology, name} -> [topology: Arguments.atom!(name, "--topology")]
         {:child, code} -> [child: child(code)]
         {name, _value} = flag -> if Keyword.has_key?(@options, name), do: [flag], else: []
       end)

@@ -2,19 +2,25 @@ defmodule NativeGossip.Options.Arguments do
   @moduledoc false
   # Validates the options of public functions and the flags of Mix tasks.
 
-  alias NativeGossip.Options.Redacted
+  alias NativeGossip.Options.{Redacted, Size}
 
   @type schema :: [{atom, {default :: term, expected :: String.t(), valid? :: (term -> boolean)}}]
 
   @doc "Returns the options with their defaults. An option whose default isn't valid is required."
   @spec validate!(term, schema, caller :: String.t()) :: map
   def validate!(options, schema, caller) do
-    if not Keyword.keyword?(options) do
-      raise ArgumentError, "options of #{caller}: expected a keyword list"
-    end
-
+    keyword!(options, caller)
     check_keys!(Keyword.keys(options), Keyword.keys(schema), caller)
     Map.new(schema, fn {name, spec} -> {name, value!(options, name, spec, caller)} end)
+  end
+
+  @doc "Raises unless the options are a keyword list of a sensible length."
+  @spec keyword!(term, caller :: String.t()) :: :ok
+  def keyword!(options, caller) do
+    case Size.not_options(options) do
+      nil -> :ok
+      got -> raise ArgumentError, "options of #{caller}: expected a keyword list, got: #{got}"
+    end
   end
 
   defp check_keys!(keys, known, caller) do
@@ -42,7 +48,7 @@ defmodule NativeGossip.Options.Arguments do
   end
 
   # These may contain a secret.
-  defp shown(name, _value) when name in [:config, :child], do: "another term"
+  defp shown(name, value) when name in [:config, :child], do: Size.not_options(value)
   defp shown(_name, value), do: Redacted.show(value)
 
   @doc """
@@ -59,6 +65,13 @@ defmodule NativeGossip.Options.Arguments do
       {flags, [argument | _], _} -> raise ArgumentError, unexpected(argument, flags)
     end
   end
+
+  @doc "The atom for the value of a flag. Raises if that is too long for one."
+  @spec atom!(String.t(), flag :: String.t()) :: atom
+  def atom!(text, _flag) when byte_size(text) <= 255, do: String.to_atom(text)
+
+  def atom!(text, flag),
+    do: raise(ArgumentError, "#{flag} has #{byte_size(text)} bytes, where 255 are allowed")
 
   # If a value isn't quoted, the shell splits it at its spaces, and the rest arrives as stray
   # arguments. With these flags, such an argument may be part of a secret, so the error doesn't
@@ -90,8 +103,9 @@ defmodule NativeGossip.Options.Arguments do
     end
   end
 
-  defp callback?({module, function, arguments}),
-    do: is_atom(module) and is_atom(function) and is_list(arguments)
+  # A function has at most 255 arguments. The guard also fails for an improper list.
+  defp callback?({module, function, arguments}) when length(arguments) < 255,
+    do: is_atom(module) and is_atom(function)
 
   defp callback?(_other), do: false
 

@@ -28,10 +28,7 @@ defmodule NativeGossip.Options.Child do
   end
 
   def topology(options) do
-    if not Keyword.keyword?(options) do
-      raise ArgumentError, "options of NativeGossip: expected a keyword list"
-    end
-
+    Arguments.keyword!(options, "NativeGossip")
     {topology, options} = Keyword.pop(options, :topology, :lan)
     {of_libcluster, given} = Keyword.split(options, [:connect, :disconnect, :list_nodes])
     Arguments.validate_callbacks!(of_libcluster, topology)

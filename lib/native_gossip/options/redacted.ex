@@ -9,6 +9,8 @@ defmodule NativeGossip.Options.Redacted do
   #
   # Child specs outlive an upgrade, so keep this module's name, its struct and `start_link/1`.
 
+  alias NativeGossip.Options.Size
+
   @derive {Inspect, only: [:module]}
   @enforce_keys [:module, :options]
   defstruct @enforce_keys
@@ -41,6 +43,7 @@ defmodule NativeGossip.Options.Redacted do
   """
   @spec show(term) :: String.t()
   def show(value) do
-    if inspect(value) =~ ~r/secret|cookie|password/i, do: placeholder(), else: inspect(value)
+    text = Size.excess(value) || inspect(value)
+    if text =~ ~r/secret|cookie|password/i, do: placeholder(), else: text
   end
 end

@@ -2,6 +2,7 @@ defmodule NativeGossip.Options.Type do
   @moduledoc false
   # The types of option values: how each is parsed, and how error messages describe it.
 
+  alias NativeGossip.Options.Size
   alias NativeGossip.Util.Address
 
   @type t ::
@@ -17,6 +18,12 @@ defmodule NativeGossip.Options.Type do
           | :seed
 
   @port {:integer, 1..65_535}
+
+  # In bytes. That is enough for the text of a large key file.
+  @max_secret 10_000
+
+  # The most entries of a list of words, which may repeat.
+  @max_words 64
 
   @quotes ~w(" ' “ ” ‘ ’)
 
@@ -36,11 +43,34 @@ defmodule NativeGossip.Options.Type do
   def expected(:interface), do: "the name or an address of a network interface, or :all"
   def expected(:label), do: "a string of 1 to 255 bytes"
   def expected(:pattern), do: "a pattern for whole node names, for example \"app@10.0.*\""
-  def expected(:secret), do: "a string that isn't blank"
+  def expected(:secret), do: "a string of up to #{@max_secret} bytes that isn't blank"
 
   def expected(:seed) do
-    "an address, a host name, \"host:port\", \"[IPv6]:port\" or {host, port}"
+    "an address, a host name of up to 255 bytes, \"host:port\", \"[IPv6]:port\" or {host, port}"
   end
+
+  @doc """
+  Describes a value that is too large for its type, or returns nil. A list must pass this before
+  it is cleaned, and any value before it is parsed.
+  """
+  @spec excess(t, given :: term) :: String.t() | nil
+  def excess({:some_of, _atoms}, given), do: Size.excess(given, @max_words)
+
+  def excess({:list, type, max}, given) do
+    cond do
+      charlist?(given) -> Size.excess(given)
+      excess = Size.excess(given, max) -> excess
+      type == :secret -> Enum.find_value(entries(given), &long_secret/1)
+      true -> Size.excess(Enum.flat_map(entries(given), &parts/1), max)
+    end
+  end
+
+  def excess(_type, given), do: Size.excess(given)
+
+  defp long_secret(secret) when byte_size(secret) > @max_secret, do: "#{byte_size(secret)} bytes"
+  defp long_secret(_other), do: nil
+
+  defp entries(given), do: if(list?(given), do: given, else: [given])
 
   @doc ~S"""
   Turns text, as an environment variable has it, into the value that it stands for. Other terms
@@ -80,12 +110,14 @@ defmodule NativeGossip.Options.Type do
     end
   end
 
-  def clean(type, text) when is_binary(text), do: from_text(type, strip(text))
+  def clean(type, text) when is_binary(text),
+    do: if(Size.excess(text), do: text, else: from_text(type, strip(text)))
+
   def clean(_type, given), do: given
 
   defp clean_each(type, given) do
     if is_binary(given) or list?(given) do
-      given |> List.wrap() |> Enum.flat_map(&split/1) |> Enum.map(&clean(type, &1))
+      for entry <- entries(given), part <- parts(entry), not blank?(part), do: clean(type, part)
     else
       given
     end
@@ -100,11 +132,10 @@ defmodule NativeGossip.Options.Type do
     end
   end
 
-  defp split(text) when is_binary(text) do
-    text |> String.split([",", "\n"]) |> Enum.reject(&(strip(&1) == ""))
-  end
+  defp parts(text) when is_binary(text), do: String.split(text, [",", "\n"], trim: true)
+  defp parts(other), do: [other]
 
-  defp split(other), do: [other]
+  defp blank?(part), do: is_binary(part) and strip(part) == ""
 
   defp from_text({:integer, _range}, text) do
     if text =~ ~r/\A\d{1,10}\z/, do: String.to_integer(text), else: text
@@ -132,18 +163,13 @@ defmodule NativeGossip.Options.Type do
   def parse({:one_of, atoms}, given), do: check(given, given in atoms)
   def parse({:some_of, _atoms}, all?) when is_boolean(all?), do: {:ok, all?}
 
-  def parse({:some_of, atoms}, given) do
-    parse_each({:one_of, atoms}, if(list?(given), do: given, else: [given]))
-  end
+  def parse({:some_of, atoms}, given), do: parse_each({:one_of, atoms}, entries(given))
 
-  def parse({:list, type, max}, given) do
-    values = if list?(given), do: given, else: [given]
+  def parse({:list, _type, _max}, []), do: {:error, []}
 
-    case parse_each(type, values) do
-      {:ok, parsed} when length(parsed) in 1..max//1 -> {:ok, without_repeats(type, parsed)}
-      {:ok, _none_or_too_many} -> {:error, given}
-      {:error, wrong} -> {:error, wrong}
-    end
+  def parse({:list, type, _max}, given) do
+    with {:ok, parsed} <- parse_each(type, entries(given)),
+         do: {:ok, without_repeats(type, parsed)}
   end
 
   def parse(:address, given) do
@@ -226,7 +252,7 @@ defmodule NativeGossip.Options.Type do
   defp parse_host(given) do
     case Address.parse(given, &:inet.parse_strict_address/1) do
       {:ok, address} -> {:ok, address}
-      :error -> if is_binary(given) and host_name?(given), do: {:ok, given}, else: :error
+      :error -> if text?(given) and host_name?(given), do: {:ok, given}, else: :error
     end
   end
 
@@ -239,7 +265,7 @@ defmodule NativeGossip.Options.Type do
     text?(given) and given =~ ~r/\A(?!\d*\.|[[:xdigit:]]+:)[^:\/\p{Cc}]+(:[^:\/\p{Cc}]+)?\z/u
   end
 
-  defp text?(given) do
-    is_binary(given) and String.valid?(given) and byte_size(given) in 1..255
-  end
+  @doc "Whether a term is a string of 1 to 255 bytes."
+  @spec text?(term) :: boolean
+  def text?(given), do: is_binary(given) and byte_size(given) in 1..255 and String.valid?(given)
 end

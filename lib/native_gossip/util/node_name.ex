@@ -2,6 +2,9 @@ defmodule NativeGossip.Util.NodeName do
   @moduledoc false
   # Node names, which are atoms in Erlang and strings in heartbeats.
 
+  # An atom has up to 255 characters, each of up to four bytes.
+  @max_bytes 1_020
+
   @doc """
   Splits a node's name at its `@`.
 
@@ -40,7 +43,7 @@ defmodule NativeGossip.Util.NodeName do
 
   @doc "Turns a name that the user gave as text into its atom. Other terms stay as they are."
   @spec clean(given :: term) :: term
-  def clean(text) when is_binary(text) do
+  def clean(text) when byte_size(text) <= @max_bytes do
     name = String.trim(text)
     fits_atom? = String.valid?(name) and length(String.to_charlist(name)) <= 255
     if fits_atom?, do: String.to_atom(name), else: text
