@@ -296,6 +296,11 @@ defmodule NativeGossip.StatusTest do
     assert [%{code: :secret_documented}, %{code: :alone}] = NativeGossip.status(:lan).findings
   end
 
+  test "no code has more than 32 findings", %{port: port} do
+    start(port, for(n <- 1..40, do: {:"colour#{n}", :blue}))
+    assert Enum.count(NativeGossip.status(:lan).findings, &(&1.code == :unknown_option)) == 32
+  end
+
   test "a heartbeat that was overtaken does not say where its peer is", %{port: port} = context do
     strategy = start(port)
     {:ok, elsewhere} = :gen_udp.open(0, [:binary])
