@@ -150,7 +150,7 @@ defmodule NativeGossip.Peer do
       state(peer),
       "#{span(peer.heard_ms)} ago",
       from(peer),
-      peer.interface || "-",
+      printable(peer.interface || "-"),
       sends(peer),
       lost(peer),
       clock(peer.clock_ms)

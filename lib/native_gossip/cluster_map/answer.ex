@@ -68,7 +68,7 @@ defmodule NativeGossip.ClusterMap.Answer do
       version: Application.spec(:native_gossip, :vsn),
       runs: statuses != [],
       disabled: entries == [] and not Enabled.enabled?(),
-      topologies: entries |> Enum.map(&Words.topology(&1.topology)) |> Enum.uniq(),
+      topologies: entries |> Enum.map(&Words.topology_key(&1.topology)) |> Enum.uniq(),
       connected: Node.list(),
       hidden: Node.list(:hidden),
       draining: Enum.any?(statuses, & &1.draining),

@@ -38,7 +38,7 @@ defmodule NativeGossip.ClusterMap.Survey do
     {asked, unasked} = Enum.split([node() | Enum.sort(Node.list() ++ hidden)], @max_nodes)
 
     %{
-      topology: Words.topology(topology),
+      topology: Words.topology_key(topology),
       node: Atom.to_string(node()),
       timeout_ms: timeout,
       unasked: Enum.map(unasked, &Atom.to_string/1),

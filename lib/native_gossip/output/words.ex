@@ -21,8 +21,8 @@ defmodule NativeGossip.Output.Words do
   """
   @spec interface(%{:name => term, :address => term, optional(atom) => term}) :: String.t()
   def interface(%{name: nil, address: ip}), do: address(ip)
-  def interface(%{name: name, address: nil}), do: name
-  def interface(%{name: name, address: ip}), do: "#{name} (#{address(ip)})"
+  def interface(%{name: name, address: nil}), do: printable(name)
+  def interface(%{name: name, address: ip}), do: "#{printable(name)} (#{address(ip)})"
 
   @spec on(interface :: String.t() | nil) :: String.t()
   def on(nil), do: ""
@@ -85,9 +85,14 @@ defmodule NativeGossip.Output.Words do
   def label(nil), do: "no label"
   def label(label), do: printable(inspect(label, binaries: :as_strings))
 
+  @doc "A topology's name, for people."
   @spec topology(term) :: String.t()
-  def topology(name) when is_atom(name), do: Atom.to_string(name)
-  def topology(name), do: inspect(name)
+  def topology(name), do: printable(if is_binary(name), do: name, else: topology_key(name))
+
+  @doc "A topology's name as data, such as in a map or a flag. It isn't escaped."
+  @spec topology_key(term) :: String.t()
+  def topology_key(name) when is_atom(name), do: Atom.to_string(name)
+  def topology_key(name), do: inspect(name)
 
   @doc "A node's name as `inspect/1` prints its atom. Creates no atom."
   @spec node_name(String.t() | node) :: String.t()

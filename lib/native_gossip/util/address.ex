@@ -186,10 +186,11 @@ defmodule NativeGossip.Util.Address do
   @doc "This host's interfaces, once for each address. Empty if a sandbox hides them."
   @spec interfaces(family) :: [%{name: String.t(), address: :inet.ip_address(), flags: [atom]}]
   def interfaces(family) do
+    # A name is a list of bytes, not of characters.
     for {name, properties} <- getifaddrs(),
         {:addr, address} <- properties,
         family(address) == family do
-      %{name: to_string(name), address: address, flags: properties[:flags] || []}
+      %{name: IO.iodata_to_binary(name), address: address, flags: properties[:flags] || []}
     end
   end
 
