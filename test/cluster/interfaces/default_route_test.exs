@@ -40,6 +40,23 @@ defmodule NativeGossip.Cluster.Interfaces.DefaultRouteTest do
     refute Enum.any?(Lan.lines(travelling, :info), &(&1 =~ "left 233.252.1.32 on eth0"))
   end
 
+  test "a lone node names the interface that it leaves unused, but no bridge of Docker's",
+       %{host: host, beams: [lone | _]} do
+    for {name, subnet} <- [nat0: "10.0.2", docker0: "172.17.0", "br-0123456789ab": "172.18.0"] do
+      Namespace.ip(host.enter, [
+        "link add #{name} up type veth peer name far#{subnet}",
+        "link set far#{subnet} up",
+        "address add #{subnet}.15/24 dev #{name}"
+      ])
+    end
+
+    Lan.join(lone, multicast_if: "nat0")
+    Await.until("nat0 is joined", fn -> memberships(lone) end, &(&1 == ["nat0"]))
+    advice = ~r/\[alone\].*doesn't use eth0: .*multicast_if/
+    Await.until("the status says so", fn -> "#{Lan.status(lone)}" end, &(&1 =~ advice))
+    Await.until("the log says so", fn -> Enum.join(Lan.lines(lone)) end, &(&1 =~ advice))
+  end
+
   # The kernel lists interfaces by their index, and counts the memberships of a socket.
   test "with more interfaces than memberships, the routed one is joined and one line is logged",
        %{host: host, beams: [crowded | _] = beams} do
