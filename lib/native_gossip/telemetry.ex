@@ -72,8 +72,8 @@ defmodule NativeGossip.Telemetry do
   A later version may add events, fields and reasons, so let your handlers ignore unknown ones.
 
   To match the events of one incident, use `node_atom`. The field `node` is a string in some
-  events and an atom in others. libcluster also emits `[:libcluster, :connect_node, :ok | :error]`
-  for each attempt to connect.
+  events and an atom in others. Since 3.4.1, libcluster also emits
+  `[:libcluster, :connect_node, :ok | :error]` for each attempt to connect.
 
   #{EventDocs.markdown()}
   """

@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.NodeWatchTest do
   # What is said of looks at these times, in seconds, each with whether the node is alive.
   defp said(looks) do
     {said, _watch} =
-      Enum.flat_map_reduce(looks, {:unnamed_since, 0}, fn {second, alive?}, watch ->
+      Enum.flat_map_reduce(looks, NodeWatch.new(0), fn {second, alive?}, watch ->
         {news, watch} = NodeWatch.observe(watch, alive?, second * 1_000)
         {if(news, do: [{second, news}], else: []), watch}
       end)
@@ -31,9 +31,14 @@ defmodule NativeGossip.Topology.NodeWatchTest do
              NodeWatch.warnings(%{options: %{warn_unnamed: true}})
   end
 
-  test "each loss of the name is reported once, without delay" do
-    looks = [{0, true}, {1, false}, {2, false}, {50, false}, {51, true}, {52, false}]
-    assert said(looks) == [{1, :node_stopped}, {51, :node_named}, {52, :node_stopped}]
+  test "each loss of the name is reported once, after five seconds" do
+    looks = [{0, true}, {1, false}, {5, false}, {6, false}, {50, false}, {51, true}]
+    again = [{52, false}, {57, false}]
+    assert said(looks ++ again) == [{6, :node_stopped}, {51, :node_named}, {57, :node_stopped}]
+  end
+
+  test "a restart of the distribution causes no event" do
+    assert said([{0, true}, {10, false}, {11, true}, {20, false}, {24, false}, {25, true}]) == []
   end
 
   test "a late name is only reported after the warning" do
