@@ -36,6 +36,7 @@ defmodule NativeGossip.Test.LastRelease do
   defp check_out(sources) do
     script = ~S(mkdir -p "$1.part" && git archive "$0" | tar -xC "$1.part" && mv "$1.part" "$1")
     {_, 0} = System.cmd("bash", ["-o", "pipefail", "-c", script, @commit, sources])
+    :ok
   end
 
   # Its nodes need today's test helpers, but must not find any other module of today.
