@@ -85,8 +85,8 @@ defmodule NativeGossip.Finding do
       "[twin] a name is taken. Rename one of them"
 
   """
-  @spec sentence(%{:code => atom, :seen => String.t(), :fix => String.t(), optional(atom) => term}) ::
-          String.t()
+  @spec sentence(%{:code => atom, :seen => text, :fix => text, optional(atom) => term}) :: text
+        when text: String.t()
   def sentence(%{code: code, seen: seen, fix: fix}), do: "[#{code}] #{seen}. #{fix}"
 
   @doc false

@@ -19,6 +19,10 @@ defmodule NativeGossip.Options.Size do
   def excess(value, max_entries \\ :infinity)
   def excess(list, max) when length(list) > max, do: entries(length(list), max)
 
+  # Printing a number takes quadratic time.
+  def excess(number, _max) when is_integer(number) and abs(number) > 0xFFFF_FFFF_FFFF_FFFF,
+    do: "a number of over 64 bits"
+
   def excess(value, _max) do
     bytes = if is_binary(value), do: byte_size(value), else: :erlang.external_size(value)
     if bytes > @max_bytes, do: "a value of #{bytes} bytes, where #{@max_bytes} are allowed"

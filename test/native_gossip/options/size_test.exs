@@ -37,10 +37,10 @@ defmodule NativeGossip.Options.SizeTest do
 
   test "no option takes a huge text or number" do
     for {name, _spec} <- Options.Schema.all(),
-        huge <- [String.duplicate("1", 200_000), Bitwise.bsl(1, 1_000_000)] do
-      assert of_config([{name, huge}]) =~ "bytes, where 100000 are allowed"
+        huge <- [String.duplicate("1", 200_000), Bitwise.bsl(1, 100_000)] do
+      assert of_config([{name, huge}]) =~ ~r/where 100000 are allowed|over 64 bits/
       child = Keyword.put([secret: "the secret of this test"], name, huge)
-      assert refusal(fn -> Doctor.run(child: child) end) =~ "where 100000 are allowed"
+      assert refusal(fn -> Doctor.run(child: child) end) =~ ~r/100000 are allowed|over 64 bits/
     end
   end
 
