@@ -19,7 +19,7 @@ defmodule NativeGossip.DashboardPage do
   alias NativeGossip.ClusterMap
   alias NativeGossip.ClusterMap.{Html, Survey}
   alias NativeGossip.Options.Enabled
-  alias NativeGossip.Output.Crash
+  alias NativeGossip.Util.Crash
 
   @timeout_ms 1_000
 

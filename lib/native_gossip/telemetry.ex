@@ -1,8 +1,9 @@
 defmodule NativeGossip.Telemetry do
   alias NativeGossip.Events
   alias NativeGossip.Diagnosis.{EventRules, Snapshot}
-  alias NativeGossip.Output.{Crash, Log}
+  alias NativeGossip.Output.Log
   alias NativeGossip.Topology.{Directory, Event, EventDocs, EventTable, Setup}
+  alias NativeGossip.Util.Crash
 
   @moduledoc """
   The `:telemetry` events and metrics of `NativeGossip.Strategy`.

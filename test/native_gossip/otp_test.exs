@@ -11,11 +11,11 @@ defmodule NativeGossip.OtpTest do
 
   import Bitwise
 
-  alias NativeGossip.Dev.{Await, Beam, Epmd, Tls}
   alias NativeGossip.Otp
-  alias NativeGossip.Test.{CrossedDials, Global}
+  alias NativeGossip.Dev.{Await, Beam, Epmd, Tls}
   alias NativeGossip.Repair.NameExchange
-  alias NativeGossip.Topology.Deadline
+  alias NativeGossip.Test.{CrossedDials, Global}
+  alias NativeGossip.Util.Deadline
 
   @loopback {127, 0, 0, 1}
 

@@ -6,8 +6,8 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   alias NativeGossip.Diagnosis.{Causes, HeldStart, Snapshot, StatusRules, Thresholds}
   alias NativeGossip.Options.{Arguments, Redacted, Type}
   alias NativeGossip.Output.Words
-  alias NativeGossip.Topology.{Deadline, Directory, Entry, Setup}
-  alias NativeGossip.Util.{Clock, NodeName}
+  alias NativeGossip.Topology.{Directory, Entry, Setup}
+  alias NativeGossip.Util.{Clock, Deadline, NodeName}
 
   # The pause between two attempts, in ms. Each attempt takes a snapshot, which briefly interrupts
   # the process that handles packets.

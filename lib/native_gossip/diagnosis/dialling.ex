@@ -3,8 +3,8 @@ defmodule NativeGossip.Diagnosis.Dialling do
   # The settings with which this node dials others. A probe has to use the same ones.
 
   alias NativeGossip.{Native, Otp}
-  alias NativeGossip.Topology.{Deadline, Distribution}
-  alias NativeGossip.Util.Address
+  alias NativeGossip.Topology.Distribution
+  alias NativeGossip.Util.{Address, Deadline}
 
   @enforce_keys [:ours, :domain, :allowed, :connected, :carrier, :epmd, :epmd_port]
   defstruct @enforce_keys ++ [heard: nil]

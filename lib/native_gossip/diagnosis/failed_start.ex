@@ -9,8 +9,8 @@ defmodule NativeGossip.Diagnosis.FailedStart do
   alias NativeGossip.{Finding, Peer}
   alias NativeGossip.Diagnosis.{Caveats, EventRules, HeldStart, Prober, Snapshot, StatusRules}
   alias NativeGossip.Output.{Log, Seeds, Words}
-  alias NativeGossip.Topology.{AloneCheck, Deadline, Directory, Entry, Setup}
-  alias NativeGossip.Util.Clock
+  alias NativeGossip.Topology.{AloneCheck, Directory, Entry, Setup}
+  alias NativeGossip.Util.{Clock, Deadline}
 
   # The time limits for the whole search for a cause, and for each step of a probe.
   @limit_ms 800

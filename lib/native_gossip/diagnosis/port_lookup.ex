@@ -4,8 +4,7 @@ defmodule NativeGossip.Diagnosis.PortLookup do
   # implements epmd's protocol itself, so that it can see exactly how a lookup fails.
 
   alias NativeGossip.Diagnosis.{Dialling, Tcp}
-  alias NativeGossip.Topology.Deadline
-  alias NativeGossip.Util.Clock
+  alias NativeGossip.Util.{Clock, Deadline}
 
   # Requests and the answer of epmd's protocol.
   @port_request ?z

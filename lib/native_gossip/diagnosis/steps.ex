@@ -6,8 +6,8 @@ defmodule NativeGossip.Diagnosis.Steps do
 
   alias NativeGossip.Diagnosis.{Dialling, Evidence, Handshake, PortLookup}
   alias NativeGossip.Resolve.{Dialler, Vpn}
-  alias NativeGossip.Topology.{Deadline, Directory, Distribution}
-  alias NativeGossip.Util.Address
+  alias NativeGossip.Topology.{Directory, Distribution}
+  alias NativeGossip.Util.{Address, Deadline}
 
   # In ms. If a host name doesn't resolve, a second lookup checks whether it has an address of the
   # other IP family. This is the timeout of that lookup.

@@ -11,7 +11,8 @@ defmodule NativeGossip.Repair.LeakedLock do
   # lock on this node, that *hold* has leaked.
 
   alias NativeGossip.Otp.Global
-  alias NativeGossip.Topology.{Deadline, Reporter}
+  alias NativeGossip.Topology.Reporter
+  alias NativeGossip.Util.Deadline
 
   # `GlobalGuard` calls `look/1` regularly. A hold that lasts may just belong to a slow exchange,
   # and every node sees it. To limit their questions, each node only asks the locker at every

@@ -6,7 +6,8 @@ defmodule NativeGossip.Repair.Limits do
   alias NativeGossip.Options.Schema
   alias NativeGossip.Otp.Global
   alias NativeGossip.Repair.GlobalGuard
-  alias NativeGossip.Topology.{Deadline, Directory, Distribution, Entry}
+  alias NativeGossip.Topology.{Directory, Distribution, Entry}
+  alias NativeGossip.Util.Deadline
 
   # In ms. A busy `global` must not hold up the status.
   @answer_ms 500

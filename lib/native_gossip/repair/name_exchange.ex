@@ -5,7 +5,7 @@ defmodule NativeGossip.Repair.NameExchange do
   # that has come, and can start it again.
 
   alias NativeGossip.Otp.Global
-  alias NativeGossip.Topology.Deadline
+  alias NativeGossip.Util.Deadline
 
   @typedoc """
   The state of an exchange, as `global` on one of the two nodes sees it. `:forgotten` means that

@@ -25,8 +25,8 @@ defmodule NativeGossip.Resolve.Dialler do
 
   alias NativeGossip.{Native, Otp}
   alias NativeGossip.Resolve.{Hearsay, Route, Vpn}
-  alias NativeGossip.Topology.{Deadline, Directory, Distribution, Entry}
-  alias NativeGossip.Util.Address
+  alias NativeGossip.Topology.{Directory, Distribution, Entry}
+  alias NativeGossip.Util.{Address, Deadline}
 
   @enforce_keys [:name, :host, :family]
   defstruct @enforce_keys

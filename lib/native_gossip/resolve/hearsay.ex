@@ -4,8 +4,8 @@ defmodule NativeGossip.Resolve.Hearsay do
   # most nodes never get each other's heartbeats, so they have to ask.
 
   alias NativeGossip.Native
-  alias NativeGossip.Topology.{Deadline, Directory, Distribution}
-  alias NativeGossip.Util.{Address, NodeName}
+  alias NativeGossip.Topology.{Directory, Distribution}
+  alias NativeGossip.Util.{Address, Deadline, NodeName}
 
   # In ms. Peers are asked one after another, since asking all at once would take N³ messages when
   # N nodes start.

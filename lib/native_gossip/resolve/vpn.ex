@@ -8,8 +8,7 @@ defmodule NativeGossip.Resolve.Vpn do
   # private address that someone has chosen for a node.
 
   alias NativeGossip.Otp
-  alias NativeGossip.Topology.Deadline
-  alias NativeGossip.Util.{Address, NodeName}
+  alias NativeGossip.Util.{Address, Deadline, NodeName}
 
   @typedoc "The result of resolving a node's host name."
   @type lookup :: {:ok, :inet.ip_address()} | {:error, term}

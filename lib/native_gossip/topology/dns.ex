@@ -4,8 +4,7 @@ defmodule NativeGossip.Topology.Dns do
   # records, and returns the addresses of their targets.
 
   alias NativeGossip.{Options, Otp}
-  alias NativeGossip.Topology.Deadline
-  alias NativeGossip.Util.Address
+  alias NativeGossip.Util.{Address, Deadline}
 
   # In ms. The timeout for the SRV query, and for the lookup of each target. It is well below the
   # time that `Seeds` allows for a whole name, so if one target gets no answer, the addresses of

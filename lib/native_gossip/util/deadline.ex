@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.Deadline do
+defmodule NativeGossip.Util.Deadline do
   @moduledoc false
   # Adds a timeout to calls that have none. `:inet.getaddr/3` is such a call, because the native
   # resolver ignores its timeout argument.
@@ -8,7 +8,7 @@ defmodule NativeGossip.Topology.Deadline do
   # because Erlang dials at the highest priority: on an overloaded node, each step of a dial at a
   # lower one would wait for a whole round of the scheduler.
 
-  alias NativeGossip.Output.Crash
+  alias NativeGossip.Util.Crash
 
   @typedoc "A call that returns `{:ok, result}` if it succeeds."
   @type call :: (... -> term)
@@ -28,7 +28,7 @@ defmodule NativeGossip.Topology.Deadline do
 
       iex> slow = fn -> Process.sleep(:infinity) end
       iex> calls = [slow, fn -> :error end, fn -> {:ok, 3} end]
-      iex> NativeGossip.Topology.Deadline.first(calls, 10, 60_000)
+      iex> NativeGossip.Util.Deadline.first(calls, 10, 60_000)
       {:ok, 3}
   """
   # Dialyzer would warn that the spawned function always exits.

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Output.Crash do
+defmodule NativeGossip.Util.Crash do
   @moduledoc false
   # Formats an exception that was caught, so that a bug report can say where it came from.
 

@@ -1,7 +1,7 @@
-defmodule NativeGossip.Topology.DeadlineTest do
+defmodule NativeGossip.Util.DeadlineTest do
   use ExUnit.Case, async: true
 
-  alias NativeGossip.Topology.Deadline
+  alias NativeGossip.Util.Deadline
 
   # A call that returns what the test sends it.
   defp call(name) do
