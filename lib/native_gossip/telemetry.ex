@@ -2,7 +2,8 @@ defmodule NativeGossip.Telemetry do
   alias NativeGossip.Events
   alias NativeGossip.Diagnosis.{EventRules, Snapshot}
   alias NativeGossip.Output.Log
-  alias NativeGossip.Topology.{Directory, Event, EventDocs, EventTable, Setup}
+  alias NativeGossip.Topology.{Directory, Setup}
+  alias NativeGossip.Topology.Events.{Event, EventDocs, EventTable}
   alias NativeGossip.Util.Crash
 
   @moduledoc """

@@ -5,7 +5,8 @@ defmodule NativeGossip.FindingTest do
   alias NativeGossip.{Events, Finding, Native, Options, Probe, Status}
   alias NativeGossip.ClusterMap.Reports
   alias NativeGossip.Diagnosis.{Causes, StatusRules, Table}
-  alias NativeGossip.Topology.{Setup, Throttle}
+  alias NativeGossip.Topology.Setup
+  alias NativeGossip.Topology.Events.Throttle
 
   @ip {10, 0, 0, 6}
   @eth0 %{name: "eth0", index: 2, address: {10, 0, 0, 5}}

@@ -7,7 +7,8 @@ defmodule NativeGossip.Diagnosis.Prober do
 
   alias NativeGossip.{Peer, Probe}
   alias NativeGossip.Diagnosis.{Causes, Snapshot, StatusRules}
-  alias NativeGossip.Topology.{Cookie, Entry, Reporter, Throttle}
+  alias NativeGossip.Topology.{Cookie, Entry, Reporter}
+  alias NativeGossip.Topology.Events.Throttle
 
   # A probe that finds no cause is repeated after this time. By then, the next attempt may have
   # succeeded, or Erlang may have given its reason.

@@ -12,7 +12,7 @@ defmodule NativeGossip.Doctor.Exchange do
 
   alias NativeGossip.{Options, Status}
   alias NativeGossip.Doctor.TestSocket
-  alias NativeGossip.Topology.Dns
+  alias NativeGossip.Topology.Seeds.Dns
   alias NativeGossip.Util.{Address, Clock}
 
   # The external format of %{"native_gossip_doctor" => <<kind, tag::128>>}, up to the kind.

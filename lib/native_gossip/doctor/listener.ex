@@ -7,7 +7,8 @@ defmodule NativeGossip.Doctor.Listener do
   alias NativeGossip.{Native, Status}
   alias NativeGossip.Diagnosis.Snapshot
   alias NativeGossip.Doctor.{Exchange, Plan}
-  alias NativeGossip.Topology.{Directory, Dns, Entry, Loop, SeedList}
+  alias NativeGossip.Topology.{Directory, Entry, Loop}
+  alias NativeGossip.Topology.Seeds.{Dns, SeedList}
   alias NativeGossip.Util.{Address, Clock}
 
   @opaque t :: {:running, Entry.t()} | {:own, Native.t(), Plan.t(), seeds :: [map]}

@@ -6,7 +6,9 @@ defmodule NativeGossip.Topology.Seeds do
   use GenServer
 
   alias NativeGossip.Native
-  alias NativeGossip.Topology.{Dns, Entry, Loop, Reporter, SeedList, Throttle}
+  alias NativeGossip.Topology.{Entry, Loop, Reporter}
+  alias NativeGossip.Topology.Events.Throttle
+  alias NativeGossip.Topology.Seeds.{Dns, SeedList}
   alias NativeGossip.Util.{Address, Clock}
 
   # A resolver only asks its second name server after 5 s, so this leaves time for that one to

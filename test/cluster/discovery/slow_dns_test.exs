@@ -4,7 +4,8 @@ defmodule NativeGossip.Cluster.Discovery.SlowDnsTest do
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan}
   alias NativeGossip.Test.NameServer
-  alias NativeGossip.Topology.{Dns, Seeds}
+  alias NativeGossip.Topology.Seeds
+  alias NativeGossip.Topology.Seeds.Dns
 
   @tag :tmp_dir
   test "a seed that is back in the DNS doesn't wait for its turn", context do

@@ -76,7 +76,11 @@ defmodule NativeGossip.Cluster.Discovery.SrvSeedsTest do
     zone = Map.merge(service("app.test", for({{name, :a}, _} <- tasks, do: name)), tasks)
     {_server, host} = NameServer.start(hd(context.hosts), context.tmp_dir, zone)
     beam = Lan.beam(host, name: nil)
-    look_up = fn -> Beam.call(beam, NativeGossip.Topology.Dns, :seed, ["app.test", :inet]) end
+
+    look_up = fn ->
+      Beam.call(beam, NativeGossip.Topology.Seeds.Dns, :seed, ["app.test", :inet])
+    end
+
     all = {:ok, Enum.map(1..70, &{10, 77, 1, &1})}
     for _round <- 1..3, do: assert(look_up.() == all)
   end

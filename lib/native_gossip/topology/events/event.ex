@@ -1,9 +1,9 @@
-defmodule NativeGossip.Topology.Event do
+defmodule NativeGossip.Topology.Events.Event do
   @moduledoc false
   # Emits the facts that a topology reports, as telemetry events. `EventTable` lists them.
 
   alias NativeGossip.Native
-  alias NativeGossip.Topology.EventTable
+  alias NativeGossip.Topology.Events.EventTable
   alias NativeGossip.Util.NodeName
 
   @type name :: atom

@@ -1,11 +1,12 @@
-defmodule NativeGossip.Topology.SeedList do
+defmodule NativeGossip.Topology.Seeds.SeedList do
   @moduledoc false
   # The `seeds` option, together with the addresses that its host names resolve to. A name that
   # stops resolving keeps its last addresses. A name also keeps the address of a connected peer if
   # a new answer lacks it, because some name servers only return a few records at a time.
 
   alias NativeGossip.Options
-  alias NativeGossip.Topology.{Dns, Event}
+  alias NativeGossip.Topology.Events.Event
+  alias NativeGossip.Topology.Seeds.Dns
   alias NativeGossip.Util.{Address, Clock}
 
   # In ms. At a cold start, a service's DNS name has no address until its first node is ready. So

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.Dns do
+defmodule NativeGossip.Topology.Seeds.Dns do
   @moduledoc false
   # Resolves the host name of a seed. If the name has no address of its own, this looks up its SRV
   # records, and returns the addresses of their targets.

@@ -1,8 +1,8 @@
-defmodule NativeGossip.Topology.EventDocs do
+defmodule NativeGossip.Topology.Events.EventDocs do
   @moduledoc false
   # Writes the rows of `EventTable` as Markdown, for the docs of `NativeGossip.Telemetry`.
 
-  alias NativeGossip.Topology.EventTable
+  alias NativeGossip.Topology.Events.EventTable
 
   @doc "A section for each event, with its measurements and its metadata."
   @spec markdown() :: String.t()

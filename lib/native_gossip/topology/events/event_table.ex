@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.EventTable do
+defmodule NativeGossip.Topology.Events.EventTable do
   @moduledoc false
   # The one table of telemetry events. `Event` emits them, and the docs of
   # `NativeGossip.Telemetry` are generated from it.

@@ -1,8 +1,8 @@
-defmodule NativeGossip.Topology.SeedListTest do
+defmodule NativeGossip.Topology.Seeds.SeedListTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.Options
-  alias NativeGossip.Topology.SeedList
+  alias NativeGossip.Topology.Seeds.SeedList
 
   @app {10, 0, 0, 1}
   @db {10, 0, 0, 2}

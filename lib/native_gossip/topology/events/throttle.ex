@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.Throttle do
+defmodule NativeGossip.Topology.Events.Throttle do
   @moduledoc false
   # Decides whether to report a state: only if it changed, and less and less often if it keeps
   # changing.
