@@ -1,5 +1,6 @@
 defmodule NativeGossip.Finding do
-  alias NativeGossip.Diagnosis.{Advice, Table, Template}
+  alias NativeGossip.Diagnosis.{Table, Template}
+  alias NativeGossip.Diagnosis.Rules.Advice
   alias NativeGossip.Topology.Setup
 
   @moduledoc """

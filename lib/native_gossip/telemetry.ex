@@ -1,6 +1,7 @@
 defmodule NativeGossip.Telemetry do
   alias NativeGossip.Events
-  alias NativeGossip.Diagnosis.{EventRules, Snapshot}
+  alias NativeGossip.Diagnosis.Snapshot
+  alias NativeGossip.Diagnosis.Rules.EventRules
   alias NativeGossip.Output.Log
   alias NativeGossip.Topology.{Directory, Setup}
   alias NativeGossip.Topology.Events.{Event, EventDocs, EventTable}

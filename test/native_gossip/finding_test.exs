@@ -4,7 +4,9 @@ defmodule NativeGossip.FindingTest do
 
   alias NativeGossip.{Events, Finding, Native, Options, Probe, Status}
   alias NativeGossip.ClusterMap.Reports
-  alias NativeGossip.Diagnosis.{Causes, StatusRules, Table}
+  alias NativeGossip.Diagnosis.Table
+  alias NativeGossip.Diagnosis.Probe.Causes
+  alias NativeGossip.Diagnosis.Rules.StatusRules
   alias NativeGossip.Topology.Setup
   alias NativeGossip.Topology.Events.Throttle
 

@@ -3,7 +3,9 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   # Implements `NativeGossip.check!/2`. It only reads the state of this node.
 
   alias NativeGossip.{Native, Otp, Probe}
-  alias NativeGossip.Diagnosis.{Causes, HeldStart, Snapshot, StatusRules, Thresholds}
+  alias NativeGossip.Diagnosis.{HeldStart, Snapshot}
+  alias NativeGossip.Diagnosis.Probe.Causes
+  alias NativeGossip.Diagnosis.Rules.{StatusRules, Thresholds}
   alias NativeGossip.Options.{Arguments, Redacted, Type}
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Directory, Entry, Setup}

@@ -7,7 +7,9 @@ defmodule NativeGossip.Diagnosis.FailedStart do
   # node would only report after a grace period.
 
   alias NativeGossip.{Finding, Peer}
-  alias NativeGossip.Diagnosis.{Caveats, EventRules, HeldStart, Prober, Snapshot, StatusRules}
+  alias NativeGossip.Diagnosis.{Caveats, HeldStart, Snapshot}
+  alias NativeGossip.Diagnosis.Probe.Prober
+  alias NativeGossip.Diagnosis.Rules.{EventRules, StatusRules}
   alias NativeGossip.Output.{Log, Seeds, Words}
   alias NativeGossip.Topology.{AloneCheck, Directory, Entry, Setup}
   alias NativeGossip.Util.{Clock, Deadline}

@@ -6,8 +6,8 @@ defmodule NativeGossip.Diagnosis.Witness do
 
   use GenServer
 
-  alias NativeGossip.Diagnosis.Causes
   alias NativeGossip.Otp
+  alias NativeGossip.Diagnosis.Probe.Causes
   alias NativeGossip.Topology.Connector
 
   # If two nodes dial each other at once, only one of the two attempts fails with a reason that

@@ -9,8 +9,9 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
   import NativeGossip.Test.Connecting
 
   alias NativeGossip.Probe
-  alias NativeGossip.Diagnosis.{Causes, Witness}
   alias NativeGossip.Dev.{Await, Beam, Epmd}
+  alias NativeGossip.Diagnosis.Witness
+  alias NativeGossip.Diagnosis.Probe.Causes
 
   setup do
     %{epmd: Epmd.start_link().port}

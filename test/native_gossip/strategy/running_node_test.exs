@@ -10,10 +10,10 @@ defmodule NativeGossip.Strategy.RunningNodeTest do
   import NativeGossip.Dev.Lan, only: [lines: 2]
 
   alias NativeGossip.{Native, Strategy}
-  alias NativeGossip.Diagnosis.Prober
+  alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
+  alias NativeGossip.Diagnosis.Probe.Prober
   alias NativeGossip.Test.ReferencePeer
   alias NativeGossip.Topology.Seeds
-  alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
 
   setup do
     beam = Beam.start_link()

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.EventRules do
+defmodule NativeGossip.Diagnosis.Rules.EventRules do
   @moduledoc false
   # Which events are findings, and how serious each event is.
 

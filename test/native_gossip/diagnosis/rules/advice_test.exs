@@ -1,9 +1,10 @@
-defmodule NativeGossip.Diagnosis.AdviceTest do
+defmodule NativeGossip.Diagnosis.Rules.AdviceTest do
   @moduledoc "Advice is short, fits the node's setup, and keeps the caveat of a risky action."
   use ExUnit.Case, async: true
 
   alias NativeGossip.{Finding, Options}
-  alias NativeGossip.Diagnosis.{Advice, Table}
+  alias NativeGossip.Diagnosis.Table
+  alias NativeGossip.Diagnosis.Rules.Advice
   alias NativeGossip.Options.Child
   alias NativeGossip.Topology.Setup
 

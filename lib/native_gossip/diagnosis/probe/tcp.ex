@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.Tcp do
+defmodule NativeGossip.Diagnosis.Probe.Tcp do
   @moduledoc false
   # Opens the connections of a probe, and classifies their errors.
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.Evidence do
+defmodule NativeGossip.Diagnosis.Probe.Evidence do
   @moduledoc false
   # Adds the details of a failed attempt to its finding. A reader who knows the cluster may see a
   # cause in them that no rule could.

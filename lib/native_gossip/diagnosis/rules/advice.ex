@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.Advice do
+defmodule NativeGossip.Diagnosis.Rules.Advice do
   @moduledoc false
   # What to do about a finding: a pure function of its code, its facts and the node's `Setup`.
   #

@@ -1,10 +1,10 @@
-defmodule NativeGossip.Diagnosis.Steps do
+defmodule NativeGossip.Diagnosis.Probe.Steps do
   @moduledoc false
   # Takes the steps that Erlang takes to reach a node: its address, its port, and the start of the
   # handshake. Each step returns `:ok` or its *obstacle*, which is the code of a finding, with the
   # facts of the probe so far. A *walk* takes the steps in order, and stops at the first obstacle.
 
-  alias NativeGossip.Diagnosis.{Dialling, Evidence, Handshake, PortLookup}
+  alias NativeGossip.Diagnosis.Probe.{Dialling, Evidence, Handshake, PortLookup}
   alias NativeGossip.Resolve.{Dialler, Vpn}
   alias NativeGossip.Topology.{Directory, Distribution}
   alias NativeGossip.Util.{Address, Deadline}

@@ -1,12 +1,12 @@
-defmodule NativeGossip.Diagnosis.Handshake do
+defmodule NativeGossip.Diagnosis.Probe.Handshake do
   @moduledoc false
   # The last step of a probe: it runs Erlang's distribution handshake until the other node sends
   # its challenge. The probe never answers the challenge, so the cookie isn't used or tested.
 
   import Bitwise
 
-  alias NativeGossip.Diagnosis.{Dialling, Tcp}
   alias NativeGossip.Otp
+  alias NativeGossip.Diagnosis.Probe.{Dialling, Tcp}
   alias NativeGossip.Topology.Distribution
   alias NativeGossip.Util.NodeName
 

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.Dialling do
+defmodule NativeGossip.Diagnosis.Probe.Dialling do
   @moduledoc false
   # The settings with which this node dials others. A probe has to use the same ones.
 

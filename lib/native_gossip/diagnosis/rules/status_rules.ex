@@ -1,10 +1,12 @@
-defmodule NativeGossip.Diagnosis.StatusRules do
+defmodule NativeGossip.Diagnosis.Rules.StatusRules do
   @moduledoc false
   # Turns the present state of a topology into findings, for the status, the doctor and the map.
   # The core has decided which peers have a problem.
 
   alias NativeGossip.{Finding, Otp, Probe, Status}
-  alias NativeGossip.Diagnosis.{Causes, EventRules, Evidence, Table, Thresholds}
+  alias NativeGossip.Diagnosis.Table
+  alias NativeGossip.Diagnosis.Probe.{Causes, Evidence}
+  alias NativeGossip.Diagnosis.Rules.{EventRules, Thresholds}
   alias NativeGossip.Topology.{AloneCheck, Setup}
   alias NativeGossip.Topology.Events.Event
   alias NativeGossip.Util.Address

@@ -1,9 +1,9 @@
-defmodule NativeGossip.Diagnosis.PortLookup do
+defmodule NativeGossip.Diagnosis.Probe.PortLookup do
   @moduledoc false
   # The step of a probe that finds a node's distribution port, once its address is known. It
   # implements epmd's protocol itself, so that it can see exactly how a lookup fails.
 
-  alias NativeGossip.Diagnosis.{Dialling, Tcp}
+  alias NativeGossip.Diagnosis.Probe.{Dialling, Tcp}
   alias NativeGossip.Util.{Clock, Deadline}
 
   # Requests and the answer of epmd's protocol.
