@@ -1,6 +1,6 @@
 defmodule NativeGossip.Finding do
-  alias NativeGossip.Diagnosis.{Table, Template}
   alias NativeGossip.Diagnosis.Rules.Advice
+  alias NativeGossip.Output.Findings.{Table, Template}
   alias NativeGossip.Topology.Setup
 
   @moduledoc """

@@ -4,9 +4,9 @@ defmodule NativeGossip.FindingTest do
 
   alias NativeGossip.{Events, Finding, Native, Options, Probe, Status}
   alias NativeGossip.ClusterMap.Reports
-  alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Diagnosis.Probe.Causes
   alias NativeGossip.Diagnosis.Rules.StatusRules
+  alias NativeGossip.Output.Findings.Table
   alias NativeGossip.Topology.Setup
   alias NativeGossip.Topology.Events.Throttle
 

@@ -5,8 +5,8 @@ defmodule NativeGossip.ClusterMap.Findings do
 
   alias NativeGossip.{ClusterMap, Finding}
   alias NativeGossip.ClusterMap.{Answer, Comparison, HearingMatrix, Reports}
-  alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Output.Words
+  alias NativeGossip.Output.Findings.Table
   alias NativeGossip.Topology.Setup
 
   @of_unmet_nodes [:apart, :not_heard, :not_asked]

@@ -6,8 +6,8 @@ defmodule NativeGossip.ClusterMap.Reports do
   # A report about exactly one other node concerns the *link* between the two. The node at the
   # other end may report the same problem.
 
-  alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Output.Words
+  alias NativeGossip.Output.Findings.Table
 
   # Vague codes only say that a connection fails. Specific ones also say why.
   @vague [:not_connected, :unknown, :kept_apart]

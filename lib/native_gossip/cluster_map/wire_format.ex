@@ -4,7 +4,7 @@ defmodule NativeGossip.ClusterMap.WireFormat do
   # with string keys, lists, strings, numbers and booleans. A reader ignores unknown keys, and
   # treats a value of the wrong type as missing.
 
-  alias NativeGossip.Diagnosis.Table
+  alias NativeGossip.Output.Findings.Table
 
   @typedoc """
   The type of a value. When a list of records is read, records that lack their first field are

@@ -7,10 +7,11 @@ defmodule NativeGossip.Diagnosis.FailedStart do
   # node would only report after a grace period.
 
   alias NativeGossip.{Finding, Peer}
-  alias NativeGossip.Diagnosis.{Caveats, HeldStart, Snapshot}
+  alias NativeGossip.Diagnosis.{HeldStart, Snapshot}
   alias NativeGossip.Diagnosis.Probe.Prober
   alias NativeGossip.Diagnosis.Rules.{EventRules, StatusRules}
   alias NativeGossip.Output.{Log, Seeds, Words}
+  alias NativeGossip.Output.Findings.Caveats
   alias NativeGossip.Topology.{AloneCheck, Directory, Entry, Setup}
   alias NativeGossip.Util.{Clock, Deadline}
 

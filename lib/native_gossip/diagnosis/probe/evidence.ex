@@ -4,8 +4,8 @@ defmodule NativeGossip.Diagnosis.Probe.Evidence do
   # cause in them that no rule could.
 
   alias NativeGossip.Finding
-  alias NativeGossip.Diagnosis.Template
   alias NativeGossip.Output.Words
+  alias NativeGossip.Output.Findings.Template
   alias NativeGossip.Util.Address
 
   @doc "Adds what is known about the attempt to a finding's text, in parentheses."

@@ -8,10 +8,10 @@ defmodule NativeGossip.Diagnosis.Rules.Advice do
   # A piece of advice names the action that is most likely to fix the problem, and at most one
   # other action. Rarer checks belong in docs/troubleshooting.md.
 
-  import NativeGossip.Diagnosis.Caveats
+  import NativeGossip.Output.Findings.Caveats
 
-  alias NativeGossip.Diagnosis.{Table, Template}
   alias NativeGossip.Options.Release
+  alias NativeGossip.Output.Findings.{Table, Template}
   alias NativeGossip.Topology.Setup
 
   @of_interfaces [:no_interface, :loopback_only]

@@ -3,8 +3,8 @@ defmodule NativeGossip.Diagnosis.Rules.EventRules do
   # Which events are findings, and how serious each event is.
 
   alias NativeGossip.{Finding, Probe}
-  alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Output.Words
+  alias NativeGossip.Output.Findings.Table
   alias NativeGossip.Topology.{Cookie, Setup}
   alias NativeGossip.Topology.Events.{Event, EventTable}
   alias NativeGossip.Util.Address

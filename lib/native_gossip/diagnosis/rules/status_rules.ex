@@ -4,9 +4,9 @@ defmodule NativeGossip.Diagnosis.Rules.StatusRules do
   # The core has decided which peers have a problem.
 
   alias NativeGossip.{Finding, Otp, Probe, Status}
-  alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Diagnosis.Probe.{Causes, Evidence}
   alias NativeGossip.Diagnosis.Rules.{EventRules, Thresholds}
+  alias NativeGossip.Output.Findings.Table
   alias NativeGossip.Topology.{AloneCheck, Setup}
   alias NativeGossip.Topology.Events.Event
   alias NativeGossip.Util.Address

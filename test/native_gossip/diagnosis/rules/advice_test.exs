@@ -3,9 +3,9 @@ defmodule NativeGossip.Diagnosis.Rules.AdviceTest do
   use ExUnit.Case, async: true
 
   alias NativeGossip.{Finding, Options}
-  alias NativeGossip.Diagnosis.Table
   alias NativeGossip.Diagnosis.Rules.Advice
   alias NativeGossip.Options.Child
+  alias NativeGossip.Output.Findings.Table
   alias NativeGossip.Topology.Setup
 
   @secret "the secret of this test"

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.Template do
+defmodule NativeGossip.Output.Findings.Template do
   @moduledoc false
   # Replaces each `{name}` in a finding's sentences with that fact, or that part of the setup. The
   # name and the type of a fact decide its format.

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.Table do
+defmodule NativeGossip.Output.Findings.Table do
   @moduledoc false
   # The table of all findings. Each row has a code, a level, a sentence about what was seen, and
   # the advice that applies if nothing is known about the node's setup. `Template` fills in the
@@ -7,7 +7,7 @@ defmodule NativeGossip.Diagnosis.Table do
   # A sentence only names a cause if there is proof of it. Findings of the same level are reported
   # in the order of these rows, which puts causes before their effects.
 
-  import NativeGossip.Diagnosis.Caveats
+  import NativeGossip.Output.Findings.Caveats
 
   @overload "If the nodes are short of CPU, give them more, or raise net_setuptime"
 

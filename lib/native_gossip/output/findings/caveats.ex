@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.Caveats do
+defmodule NativeGossip.Output.Findings.Caveats do
   @moduledoc false
   # Sentences that are appended to risky advice. Users apply advice to a running cluster, one node
   # at a time, so the advice has to name either the safe way to make a change or what it costs.
