@@ -56,7 +56,7 @@ defmodule NativeGossip.Finding do
         }
 
   # The order of the table, except for those that may be the effect of any other finding.
-  @last [:alone, :start_held]
+  @last Table.tagged(:last)
   @order ((Table.codes(:all) -- @last) ++ @last) |> Enum.with_index() |> Map.new()
 
   @doc false

@@ -9,7 +9,7 @@ defmodule NativeGossip.ClusterMap.Findings do
   alias NativeGossip.Output.Findings.Table
   alias NativeGossip.Topology.Setup
 
-  @of_unmet_nodes [:apart, :not_heard, :not_asked]
+  @of_unmet_nodes Table.tagged(:unmet)
 
   @spec of(ClusterMap.t(), answers :: %{String.t() => Answer.t()}) :: [ClusterMap.finding()]
   def of(map, answers) do

@@ -9,8 +9,7 @@ defmodule NativeGossip.ClusterMap.Reports do
   alias NativeGossip.Output.Words
   alias NativeGossip.Output.Findings.Table
 
-  # Vague codes only say that a connection fails. Specific ones also say why.
-  @vague [:not_connected, :unknown, :kept_apart]
+  @vague Table.tagged(:vague)
   @specific Table.codes(:connection) -- @vague
 
   @type report :: {reporter :: String.t(), finding :: map}

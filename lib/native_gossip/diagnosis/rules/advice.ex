@@ -14,13 +14,11 @@ defmodule NativeGossip.Diagnosis.Rules.Advice do
   alias NativeGossip.Output.Findings.{Table, Template}
   alias NativeGossip.Topology.Setup
 
-  @of_interfaces [:no_interface, :loopback_only]
   @of_cookies [:cookie_generated, :cookie_weak]
-  @of_names [:name_unresolved, :name_loopback, :name_elsewhere]
-  @no_way [:host_unreachable, :epmd_refused, :epmd_filtered, :port_filtered, :name_elsewhere]
-  @at_epmd ~w(
-    host_unreachable epmd_refused epmd_filtered epmd_silent epmd_foreign name_unregistered
-  )a
+  @of_interfaces Table.tagged(:no_interface)
+  @of_names Table.tagged(:name)
+  @no_way Table.tagged(:no_way)
+  @at_epmd Table.tagged(:epmd)
 
   # The options in which other strategies and dns_cluster list their peers. A user who passes one
   # of them to this strategy probably needs `seeds`.

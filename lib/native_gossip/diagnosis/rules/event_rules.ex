@@ -9,7 +9,8 @@ defmodule NativeGossip.Diagnosis.Rules.EventRules do
   alias NativeGossip.Topology.Events.{Event, EventTable}
   alias NativeGossip.Util.Address
 
-  @foreign Event.foreign_causes()
+  @unreadable Table.tagged(:unreadable)
+  @no_interface Table.tagged(:no_interface)
   @unreachable [:peer_unreachable, :peer_still_unreachable]
   @named_as_findings ~w(
     name_shared global_stuck mnesia_apart seeds_cut seed_unresolved
@@ -19,7 +20,7 @@ defmodule NativeGossip.Diagnosis.Rules.EventRules do
   def level(_name, %{logged: false}), do: :debug
   def level(_name, %{expected: true}), do: :info
   def level(:packets_refused, %{cause: :doctor}), do: :info
-  def level(:packets_refused, %{cause: cause, alone: false}) when cause in @foreign, do: :info
+  def level(:packets_refused, %{cause: cause, alone: false}) when cause in @unreadable, do: :info
 
   # Projects without a secret often share a port, so heartbeats with another cluster label are
   # normal for them. But if this node has a secret and no peers, the label may be what separates
@@ -98,7 +99,7 @@ defmodule NativeGossip.Diagnosis.Rules.EventRules do
     })
   end
 
-  defp with_host_facts(%{fault: code} = fault) when code in [:no_interface, :loopback_only] do
+  defp with_host_facts(%{fault: code} = fault) when code in @no_interface do
     other_family = fault.group |> Address.family() |> Address.other_family()
 
     if Enum.any?(Address.interfaces(other_family), &reaches_others?/1) do

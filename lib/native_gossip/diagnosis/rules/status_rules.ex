@@ -34,7 +34,8 @@ defmodule NativeGossip.Diagnosis.Rules.StatusRules do
           probes?: boolean
         }
 
-  @of_seeds [:seeds, :seed_unresolved, :no_seeds]
+  @of_seeds Table.tagged(:seeds)
+  @optional Table.tagged(:optional)
 
   @doc "The open findings of a topology. `warnings` are the events that still apply."
   @spec of_topology(Status.t(), facts, [Event.t()]) :: [Finding.t()]
@@ -180,13 +181,11 @@ defmodule NativeGossip.Diagnosis.Rules.StatusRules do
   def likeliest_causes(findings) do
     case findings |> Enum.filter(&keeps_nodes_away?/1) |> Finding.sort() do
       [%{nodes: [_ | _]} = first | _] -> [first]
-      causes -> Enum.uniq_by(causes, &(&1.code in [:seeds_silent, :alone | @of_seeds]))
+      causes -> Enum.uniq_by(causes, &(&1.code in (Table.tagged(:lone) ++ @of_seeds)))
     end
   end
 
-  defp keeps_nodes_away?(%{code: code}) when code in @of_seeds,
-    do: true
-
+  defp keeps_nodes_away?(%{code: code}) when code in @of_seeds, do: true
   defp keeps_nodes_away?(%{code: :start_held}), do: false
   defp keeps_nodes_away?(%{code: :local_only, level: level}), do: level == :warning
   defp keeps_nodes_away?(%{nodes: []} = finding), do: not advice?(finding)
@@ -194,10 +193,6 @@ defmodule NativeGossip.Diagnosis.Rules.StatusRules do
 
   @doc "Whether a finding is about the setup, and doesn't keep nodes from meeting by itself."
   @spec advice?(%{:code => atom, :level => atom, optional(atom) => term}) :: boolean
-  def advice?(%{code: code, level: level})
-      when code in [:local_only, :send_by, :no_echo, :multicast_lost] do
-    level == :info
-  end
-
+  def advice?(%{code: code, level: level}) when code in @optional, do: level == :info
   def advice?(%{code: code}), do: code in Table.codes(:config)
 end

@@ -3,8 +3,11 @@ defmodule NativeGossip.Topology.Events.Event do
   # Emits the facts that a topology reports, as telemetry events. `EventTable` lists them.
 
   alias NativeGossip.Native
+  alias NativeGossip.Output.Findings.Table
   alias NativeGossip.Topology.Events.EventTable
   alias NativeGossip.Util.NodeName
+
+  @own_multicast Table.tagged(:own_multicast)
 
   @type name :: atom
   @type t :: {name, fields :: map}
@@ -32,7 +35,7 @@ defmodule NativeGossip.Topology.Events.Event do
   marked `expected`.
   """
   @spec fault(fields :: map, seeds_suffice? :: boolean) :: {:fault_raised, map}
-  def fault(%{fault: code} = fields, true) when code in [:send_by, :no_echo] do
+  def fault(%{fault: code} = fields, true) when code in @own_multicast do
     {:fault_raised, Map.put(fields, :expected, true)}
   end
 
@@ -55,15 +58,4 @@ defmodule NativeGossip.Topology.Events.Event do
   end
 
   def refusal(fields, _options), do: {:packets_refused, fields}
-
-  @doc """
-  The causes for which packets are refused if they come from a cluster with another secret or
-  another strategy. Such refusals only matter to a node that has no peers.
-  """
-  @spec foreign_causes() :: [
-          :undecryptable | :unsealed | :signature | :malformed | :authenticated_gossip,
-          ...
-        ]
-  def foreign_causes,
-    do: [:undecryptable, :unsealed, :signature, :malformed, :authenticated_gossip]
 end
