@@ -6,7 +6,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   alias NativeGossip.Diagnosis.{HeldStart, Snapshot}
   alias NativeGossip.Diagnosis.Probe.Causes
   alias NativeGossip.Diagnosis.Rules.{StatusRules, Thresholds}
-  alias NativeGossip.Options.{Arguments, Redacted, Type}
+  alias NativeGossip.Options.{Arguments, Redacted}
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Directory, Entry, Setup}
   alias NativeGossip.Util.{Clock, Deadline, NodeName}
@@ -18,28 +18,15 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   # In ms. The application controller doesn't answer while it stops an application.
   @controller_timeout 1_000
 
-  @timeouts 0..4_294_967_295
-
   @spec run!(application :: atom, keyword) :: :ok
   def run!(application, options) when is_atom(application) do
-    options = validate!(options)
+    schema = [topology: Arguments.topology(), timeout: Arguments.timeout(1_000)]
+    options = Arguments.validate!(options, schema, "NativeGossip.check!/2")
     retry!(application, options.topology, Clock.now() + options.timeout)
   end
 
   def run!(other, _options) do
     raise ArgumentError, "expected an application like :my_app, got: #{Redacted.show(other)}"
-  end
-
-  defp validate!(options) do
-    milliseconds = &Type.clean({:integer, @timeouts}, &1)
-
-    schema = [
-      topology: {nil, "the name or the pid of a topology", &(is_atom(&1) or is_pid(&1))},
-      timeout: {1_000, "0 to #{@timeouts.last} milliseconds", &(milliseconds.(&1) in @timeouts)}
-    ]
-
-    options = Arguments.validate!(options, schema, "NativeGossip.check!/2")
-    %{options | timeout: milliseconds.(options.timeout)}
   end
 
   defp retry!(application, topology, deadline) do

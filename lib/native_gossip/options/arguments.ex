@@ -2,9 +2,24 @@ defmodule NativeGossip.Options.Arguments do
   @moduledoc false
   # Validates the options of public functions and the flags of Mix tasks.
 
-  alias NativeGossip.Options.{Redacted, Size}
+  alias NativeGossip.Options.{Redacted, Size, Type}
 
-  @type schema :: [{atom, {default :: term, expected :: String.t(), valid? :: (term -> boolean)}}]
+  @typedoc """
+  Each option's default, what an error says is expected, and its check. If that is a type, the
+  value may also be text, as from an environment variable.
+  """
+  @type schema :: [{atom, spec}]
+  @type spec :: {default :: term, expected :: String.t(), Type.t() | (term -> boolean)}
+
+  # The timeouts that `receive` accepts.
+  @timeouts 0..4_294_967_295
+
+  @spec topology() :: spec
+  def topology, do: {nil, "the name or the pid of a topology", &(is_atom(&1) or is_pid(&1))}
+
+  @spec timeout(default :: non_neg_integer) :: spec
+  def timeout(default),
+    do: {default, "0 to #{@timeouts.last} milliseconds", {:integer, @timeouts}}
 
   @doc "Returns the options with their defaults. An option whose default isn't valid is required."
   @spec validate!(term, schema, caller :: String.t()) :: map
@@ -36,16 +51,21 @@ defmodule NativeGossip.Options.Arguments do
     end
   end
 
-  defp value!(options, name, {default, expected, valid?}, caller) do
-    value = Keyword.get(options, name, default)
+  defp value!(options, name, {default, expected, check}, caller) do
+    given = Keyword.get(options, name, default)
 
-    if valid?.(value) do
-      value
-    else
-      raise ArgumentError,
-            "option :#{name} of #{caller}: expected #{expected}, got: #{shown(name, value)}"
+    case check(check, given) do
+      {:ok, value} ->
+        value
+
+      _invalid ->
+        raise ArgumentError,
+              "option :#{name} of #{caller}: expected #{expected}, got: #{shown(name, given)}"
     end
   end
+
+  defp check(valid?, given) when is_function(valid?), do: valid?.(given) && {:ok, given}
+  defp check(type, given), do: Type.parse(type, Type.clean(type, given))
 
   # These may contain a secret.
   defp shown(name, value) when name in [:config, :child], do: Size.not_options(value)
