@@ -16,10 +16,8 @@ defmodule NativeGossip.DashboardPage do
 
   import NativeGossip.Output.Html, only: [tag: 2, tag: 3]
 
-  alias NativeGossip.ClusterMap
-  alias NativeGossip.ClusterMap.{Html, Survey}
-  alias NativeGossip.Options.Enabled
-  alias NativeGossip.Util.Crash
+  alias NativeGossip.{ClusterMap, RemoteMap}
+  alias NativeGossip.ClusterMap.Html
 
   @timeout_ms 1_000
 
@@ -40,42 +38,24 @@ defmodule NativeGossip.DashboardPage do
   @doc false
   @spec render(%{:page => map, optional(atom) => term}) :: NativeGossip.Output.Html.t()
   def render(%{page: %{node: node}}) do
-    case topologies(node) do
-      [] -> notice("#{node} runs no topology of native_gossip.#{cause(node)}")
-      names -> tag(:div, Enum.map(names, &topology(node, &1)))
+    case RemoteMap.topologies(node, @timeout_ms) do
+      {:ok, []} -> notice("#{node} runs no topology of native_gossip")
+      {:ok, names} -> tag(:div, Enum.map(names, &topology(node, &1)))
+      {:error, sentence} -> notice(sentence)
     end
-  catch
-    :error, {:exception, :undef, _stack} ->
-      notice("#{node} doesn't have native_gossip.")
-
-    :error, {:exception, reason, stack} ->
-      notice("#{node} couldn't draw the map: #{Crash.format(:error, reason, stack)}")
-
-    :exit, {_exception_or_signal, reason} ->
-      notice("#{node} couldn't draw the map: #{Crash.format(:exit, reason, [])}")
-
-    :error, {:erpc, _timeout_or_noconnection} ->
-      notice("#{node} doesn't answer.")
-  end
-
-  defp topologies(node) do
-    for {name, _pid} <- :erpc.call(node, NativeGossip, :topologies, [], @timeout_ms),
-        uniq: true do
-      name
-    end
-  end
-
-  defp cause(node) do
-    setting = :erpc.call(node, Application, :get_env, [:native_gossip, :enabled], @timeout_ms)
-    if Enabled.enabled?(setting), do: "", else: " #{Enabled.explanation()}."
   end
 
   defp topology(node, topology) do
-    survey = :erpc.call(node, Survey, :take, [topology, @timeout_ms], 3 * @timeout_ms)
-    map = ClusterMap.assemble(survey, DateTime.utc_now(), _omitted = [])
-    Html.body(map, Enum.filter(map.nodes, &(&1.name == map.node)))
+    case RemoteMap.survey(node, topology, @timeout_ms, 2 * @timeout_ms) do
+      {:ok, survey} ->
+        map = ClusterMap.assemble(survey, DateTime.utc_now(), _omitted = [])
+        Html.body(map, Enum.filter(map.nodes, &(&1.name == map.node)))
+
+      {:error, sentence} ->
+        notice(sentence)
+    end
   end
 
   defp notice(text),
-    do: tag(:div, [class: "alert alert-warning"], Enum.join(String.split(text), " "))
+    do: tag(:div, [class: "alert alert-warning"], Enum.join(String.split(text), " ") <> ".")
 end
