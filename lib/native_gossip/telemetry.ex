@@ -1,9 +1,8 @@
 defmodule NativeGossip.Telemetry do
   alias NativeGossip.Events
   alias NativeGossip.Diagnosis.Snapshot
-  alias NativeGossip.Diagnosis.Rules.EventRules
   alias NativeGossip.Output.Log
-  alias NativeGossip.Topology.{Directory, Setup}
+  alias NativeGossip.Topology.Directory
   alias NativeGossip.Topology.Events.{Event, EventDocs, EventTable}
   alias NativeGossip.Util.Crash
 
@@ -248,13 +247,8 @@ defmodule NativeGossip.Telemetry do
   def log(event, measurements, metadata, nil) do
     name = Map.fetch!(@logged, event)
     fields = Map.merge(metadata, measurements)
-
-    Log.write(
-      Events.level(name, fields),
-      Events.sentence(name, fields),
-      fields,
-      finding_code(name, fields)
-    )
+    {sentence, code} = Events.line(name, fields)
+    Log.write(Events.level(name, fields), sentence, fields, code)
   catch
     # Telemetry detaches a handler that raises, which would end the log for good.
     kind, reason ->
@@ -262,9 +256,5 @@ defmodule NativeGossip.Telemetry do
         "#{inspect(event)} #{inspect(Map.merge(metadata, measurements))} has no log line, " <>
           "because of #{Crash.format(kind, reason, __STACKTRACE__)}"
       )
-  end
-
-  defp finding_code(name, fields) do
-    with %{code: code} <- EventRules.of_event({name, fields}, %Setup{}), do: code
   end
 end
