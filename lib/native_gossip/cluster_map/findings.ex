@@ -21,8 +21,7 @@ defmodule NativeGossip.ClusterMap.Findings do
       answered
       |> Enum.zip_with(rows, &reports(&1, answers[&1.name], &2, present))
       |> Enum.concat()
-      |> Reports.merge()
-      |> blame_pairs(map.nodes)
+      |> Reports.merge(map.nodes)
 
     to_finding = &to_finding(&1, answers, map.node)
 
@@ -69,36 +68,6 @@ defmodule NativeGossip.ClusterMap.Findings do
   end
 
   defp superseded?(_finding, _pairs, _present), do: false
-
-  # Decides which nodes to blame for each `:kept_apart` finding. Such a finding names two nodes,
-  # one of which lost its connection to the other. If they can't reach each other, both are at
-  # fault.
-  #
-  # But a node that keeps restarting causes the same finding, paired with each of its healthy
-  # peers. So if one of the two appears in more pairs than the other, only that node is blamed.
-  defp blame_pairs(findings, nodes) do
-    pairs = for %{code: :kept_apart, nodes: [_, _] = pair} <- findings, uniq: true, do: pair
-    counts = pairs |> Enum.concat() |> Enum.frequencies()
-
-    Enum.map(findings, fn
-      %{code: :kept_apart, nodes: [_, _] = pair} = finding ->
-        %{finding | faulty: suspects(pair, counts, nodes)}
-
-      other ->
-        other
-    end)
-  end
-
-  defp suspects([one, other] = pair, counts, nodes) do
-    cond do
-      counts[one] != counts[other] -> [Enum.max_by(pair, &counts[&1])]
-      Enum.any?(nodes, &(&1.name in pair and rules_out_split?(&1, pair))) -> []
-      true -> pair
-    end
-  end
-
-  defp rules_out_split?(node, pair),
-    do: node.status == :gone or Enum.any?(node.connected || [], &(&1 in pair))
 
   ## What the comparison shows
 

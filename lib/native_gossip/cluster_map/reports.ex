@@ -15,10 +15,10 @@ defmodule NativeGossip.ClusterMap.Reports do
   @type report :: {reporter :: String.t(), finding :: map}
 
   @doc "Returns the findings, each with `seen_by` and `faulty`."
-  @spec merge([report]) :: [map]
-  def merge(reports) do
+  @spec merge([report], nodes :: [map]) :: [map]
+  def merge(reports, nodes) do
     {of_links, others} = reports |> without_vague() |> Enum.split_with(&(link(&1) != nil))
-    merge_identical(others) ++ merge_links(of_links)
+    blame_pairs(merge_identical(others) ++ merge_links(of_links), nodes)
   end
 
   defp link({reporter, %{nodes: [other]}}), do: Enum.sort([reporter, other])
@@ -60,14 +60,15 @@ defmodule NativeGossip.ClusterMap.Reports do
   end
 
   defp merge_by_suspects(reports) do
-    links_per_node =
-      reports |> Enum.map(&link/1) |> Enum.uniq() |> Enum.concat() |> Enum.frequencies()
+    links_per_node = links_per_node(Enum.map(reports, &link/1))
 
     reports
     |> Enum.group_by(&suspects(&1, links_per_node))
     |> Enum.sort()
     |> Enum.map(fn {suspects, reports} -> combine(reports, suspects) end)
   end
+
+  defp links_per_node(links), do: links |> Enum.uniq() |> Enum.concat() |> Enum.frequencies()
 
   # Returns the nodes that may be causing a link's problem. If a node has the same problem on
   # several of its links, it is the suspect. If only this link has the problem, both ends are
@@ -103,4 +104,33 @@ defmodule NativeGossip.ClusterMap.Reports do
   defp seen(example, _faulty_reporter, nodes) do
     "#{example.seen}, and the same with #{Words.count(length(nodes) - 1, "more node")}"
   end
+
+  # Decides which nodes to blame for each `:kept_apart` finding. Such a finding names two nodes,
+  # one of which lost its connection to the other. If they can't reach each other, both are at
+  # fault.
+  #
+  # But a node that keeps restarting causes the same finding, paired with each of its healthy
+  # peers. So if one of the two appears in more pairs than the other, only that node is blamed.
+  defp blame_pairs(findings, nodes) do
+    counts = links_per_node(for %{code: :kept_apart, nodes: [_, _] = pair} <- findings, do: pair)
+
+    Enum.map(findings, fn
+      %{code: :kept_apart, nodes: [_, _] = pair} = finding ->
+        %{finding | faulty: pair_suspects(pair, counts, nodes)}
+
+      other ->
+        other
+    end)
+  end
+
+  defp pair_suspects([one, other] = pair, counts, nodes) do
+    cond do
+      counts[one] != counts[other] -> [Enum.max_by(pair, &counts[&1])]
+      Enum.any?(nodes, &(&1.name in pair and rules_out_split?(&1, pair))) -> []
+      true -> pair
+    end
+  end
+
+  defp rules_out_split?(node, pair),
+    do: node.status == :gone or Enum.any?(node.connected || [], &(&1 in pair))
 end
