@@ -11,6 +11,7 @@ defmodule NativeGossip.Upgrade do
   alias NativeGossip.{Epmd, Native}
   alias NativeGossip.Diagnosis.Witness
   alias NativeGossip.Topology.{Directory, LogFilter}
+  alias NativeGossip.Util.Crash
 
   # The key of a persistent term that lists the stopped strategies as `{supervisor, child_id}`.
   # Another version of this module reads it, so keep the format.
@@ -121,21 +122,11 @@ defmodule NativeGossip.Upgrade do
   # A supervisor keeps the options that it was started with, so a corrected option only takes
   # effect after a restart.
   defp restart_failure(failed) do
-    reasons = for {id, reason} <- failed, do: "#{inspect(id)}: #{format_reason(reason)}\n"
+    reasons = for {id, reason} <- failed, do: "#{inspect(id)}: #{Crash.exit_message(reason)}\n"
 
     "these topologies didn't restart after the upgrade:\n#{reasons}" <>
       "If an option was refused, correct it and restart the node before you upgrade"
   end
-
-  # Leaves out stack traces, because their arguments may contain the secret.
-  defp format_reason({:EXIT, reason}), do: format_reason(reason)
-  defp format_reason({:undef, stack}), do: Exception.format_banner(:error, :undef, stack)
-
-  defp format_reason({reason, stack}) when is_list(stack) do
-    Exception.message(Exception.normalize(:error, reason))
-  end
-
-  defp format_reason(reason), do: Exception.format_exit(reason)
 
   # Returns a list with the failure, if there is one.
   defp restart({supervisor, id}) do

@@ -9,6 +9,7 @@ defmodule NativeGossip.Diagnosis.Witness do
   alias NativeGossip.Otp
   alias NativeGossip.Diagnosis.Probe.Causes
   alias NativeGossip.Topology.Connector
+  alias NativeGossip.Util.Crash
 
   # If two nodes dial each other at once, only one of the two attempts fails with a reason that
   # proves the cause. So for this long after a proven cause, a vaguer reason doesn't replace it.
@@ -59,9 +60,14 @@ defmodule NativeGossip.Diagnosis.Witness do
   @impl GenServer
   def handle_info(message, table) do
     case message do
-      {:nodeup, node, _info} -> Causes.put(node, :attempt, nil)
-      {:nodedown, node, info} -> Causes.put(node, :ending, without_values(info[:nodedown_reason]))
-      _stray -> :ok
+      {:nodeup, node, _info} ->
+        Causes.put(node, :attempt, nil)
+
+      {:nodedown, node, info} ->
+        Causes.put(node, :ending, Crash.atoms_only(info[:nodedown_reason]))
+
+      _stray ->
+        :ok
     end
 
     {:noreply, table}
@@ -153,7 +159,7 @@ defmodule NativeGossip.Diagnosis.Witness do
         {:tls_both, "#{text}"}
 
       {:tls_error, error} ->
-        {:tls_both, without_values(error)}
+        {:tls_both, Crash.atoms_only(error)}
 
       {:tls_closed, how} ->
         {:tls_both, "#{how} by the other node, as when it rejects this node's certificate"}
@@ -162,20 +168,9 @@ defmodule NativeGossip.Diagnosis.Witness do
         {nil, nil}
 
       _no_proof ->
-        {nil, without_values(reason)}
+        {nil, Crash.atoms_only(reason)}
     end
   end
-
-  # A reason may quote TLS options or a stack trace, and with them a password or the cookie. So
-  # only its atoms are kept, without the arguments of stack frames.
-  defp without_values(reason) when is_atom(reason), do: reason
-  defp without_values(reason), do: reason |> atoms() |> Enum.take(8) |> Enum.join(" ")
-
-  defp atoms(atom) when is_atom(atom), do: [atom]
-  defp atoms({module, function, arguments, _at}) when is_list(arguments), do: [module, function]
-  defp atoms(tuple) when is_tuple(tuple), do: atoms(Tuple.to_list(tuple))
-  defp atoms([first | rest]), do: atoms(first) ++ atoms(rest)
-  defp atoms(_value), do: []
 
   ## Erlang's log
 
