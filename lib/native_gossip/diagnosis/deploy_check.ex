@@ -38,7 +38,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   end
 
   defp snapshots(wanted) do
-    case Enum.filter(Directory.all(), &(wanted in [nil, &1.topology, &1.strategy])) do
+    case if(wanted, do: Directory.matching(wanted), else: Directory.all()) do
       [] -> [snapshot(wanted || :lan)]
       entries -> Enum.map(entries, &take/1)
     end

@@ -83,7 +83,10 @@ defmodule NativeGossip.Topology.Directory do
 
   @doc "The topology with this name or strategy, or nil. If a name runs twice, it is the first."
   @spec find(topology :: term | pid) :: Entry.t() | nil
-  def find(wanted), do: Enum.find(all(), &(wanted in [&1.topology, &1.strategy]))
+  def find(wanted), do: List.first(matching(wanted))
+
+  @spec matching(topology :: term | pid) :: [Entry.t()]
+  def matching(wanted), do: Enum.filter(all(), &(wanted in [&1.topology, &1.strategy]))
 
   @doc "The name to assume if the user gives none: that of the only topology, or else `:lan`."
   @spec default_name() :: term
@@ -97,15 +100,13 @@ defmodule NativeGossip.Topology.Directory do
   @doc "Like `find/1`, but raises if there is no such topology, or more than one."
   @spec find!(topology :: term | pid) :: Entry.t()
   def find!(wanted) do
-    entries = all()
-
-    case Enum.filter(entries, &(wanted in [&1.topology, &1.strategy])) do
+    case matching(wanted) do
       [entry] ->
         entry
 
       [] ->
         raise ArgumentError,
-              "#{Redacted.show(wanted)} isn't a running topology. #{running(entries)}"
+              "#{Redacted.show(wanted)} isn't a running topology. #{running(all())}"
 
       several ->
         raise ArgumentError,
@@ -114,15 +115,18 @@ defmodule NativeGossip.Topology.Directory do
     end
   end
 
-  defp running([]) do
+  defp running([]), do: why_none() || "Start the child NativeGossip, or Cluster.Supervisor"
+  defp running(entries), do: "Running: #{Words.list(entries, &inspect(&1.topology))}"
+
+  @doc "Why no topology runs, if this VM is one that starts none."
+  @spec why_none() :: String.t() | nil
+  def why_none do
     cond do
       not Enabled.enabled?() -> Enabled.explanation()
       Release.eval?() -> Release.eval_advice()
-      true -> "Start the child NativeGossip, or Cluster.Supervisor"
+      true -> nil
     end
   end
-
-  defp running(entries), do: "Running: #{Words.list(entries, &inspect(&1.topology))}"
 
   @doc "The supervisor of a strategy and its child spec, or nil if no supervisor can restart it."
   @spec child(Entry.t()) :: {supervisor :: pid, :supervisor.child_spec()} | nil
