@@ -89,9 +89,11 @@ defmodule NativeGossip.Options.Child do
   defp unset_interface?(_option), do: false
 
   defp broadcast?(given) do
+    only? = Schema.peek(given, :broadcast_only) == true
+
     case Address.parse(Schema.peek(given, :multicast_addr)) do
-      {:ok, {first, _, _, _}} when first not in 224..239 -> true
-      _group_or_invalid -> Schema.peek(given, :broadcast_only) == true
+      {:ok, {_, _, _, _} = address} -> only? or not Address.multicast?(address)
+      _ipv6_or_invalid -> only?
     end
   end
 

@@ -3,6 +3,8 @@ defmodule NativeGossip.Otp.Descriptor do
   # Asks Linux what one of this VM's file descriptors refers to. This doesn't touch the
   # descriptor, which may belong to the application by now.
 
+  alias NativeGossip.Otp.DirtyIo
+
   @typedoc "As Linux writes it, for example `socket:[4711]`."
   @type inode :: charlist
 
@@ -10,19 +12,13 @@ defmodule NativeGossip.Otp.Descriptor do
   @spec inode(descriptor :: integer) :: {:ok, inode} | :closed | :unknown
   def inode(descriptor) do
     # `File.read_link/1` would wait for the file server, which the application may keep busy.
-    case scheduler_free?() and :prim_file.read_link(~c"/proc/self/fd/#{descriptor}") do
+    # Even this call needs a dirty IO scheduler, and a repair must not wait for one.
+    case DirtyIo.free() > 0 and :prim_file.read_link(~c"/proc/self/fd/#{descriptor}") do
       {:ok, inode} -> {:ok, inode}
       {:error, :enoent} -> :closed
       _busy_or_hidden -> :unknown
     end
   rescue
     UndefinedFunctionError -> :unknown
-  end
-
-  # Reading a link needs a dirty IO scheduler, and a repair must not wait for one. The last
-  # element of `:active_tasks_all` counts the processes that run on such a scheduler or wait for
-  # one.
-  defp scheduler_free? do
-    List.last(:erlang.statistics(:active_tasks_all)) < :erlang.system_info(:dirty_io_schedulers)
   end
 end

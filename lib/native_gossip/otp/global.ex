@@ -161,6 +161,14 @@ defmodule NativeGossip.Otp.Global do
   @spec peers(node) :: [node]
   def peers(node), do: or_else([], fn -> hd(ask(node, [{:erlang, :nodes, []}])) end)
 
+  @doc "Pings along all paths at once, and returns those on which no answer came in time."
+  @spec silent([path], timeout) :: [path] when path: {from :: node, to :: node}
+  def silent(paths, timeout) do
+    options = [max_concurrency: length(paths) + 1, timeout: timeout, on_timeout: :kill_task]
+    answers = Task.async_stream(paths, fn {from, to} -> ping(from, to) end, options)
+    for {path, {:exit, :timeout}} <- Enum.zip(paths, answers), do: path
+  end
+
   @doc "Returns when `global` on `to` has answered the node `from`, or when one of them is gone."
   @spec ping(from :: node, to :: node) :: :ok
   def ping(from, to) do

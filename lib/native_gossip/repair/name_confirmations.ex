@@ -62,11 +62,9 @@ defmodule NativeGossip.Repair.NameConfirmations do
   def frozen do
     old = current(GenServer.call(__MODULE__, :old, :infinity))
     due = for {_peer, %{state: :done, locker: locker}} = question <- old, locker, do: question
-    options = [max_concurrency: length(due) + 1, timeout: @ping_ms, on_timeout: :kill_task]
-    pings = Task.async_stream(due, fn {peer, _side} -> Global.ping(node(), peer) end, options)
-    silent = for {question, {:exit, :timeout}} <- Enum.zip(due, pings), do: question
+    silent = Global.silent(for({peer, _side} <- due, do: {node(), peer}), @ping_ms)
     Enum.each(due, &request/1)
-    Map.new(silent)
+    Map.take(old, for({_from, peer} <- silent, do: peer))
   end
 
   defp request(question), do: :gen_server.send_request(__MODULE__, {:ask, question})

@@ -182,9 +182,7 @@ defmodule NativeGossip.Repair.NameExchange do
       end
 
     paths = for(node <- [node() | Node.list()], do: {node(), node}) ++ theirs
-    options = [max_concurrency: length(paths), timeout: @answer_timeout, on_timeout: :kill_task]
-    answers = Task.async_stream(paths, fn {from, to} -> Global.ping(from, to) end, options)
-    for {{_from, to}, {:exit, :timeout}} <- Enum.zip(paths, answers), uniq: true, do: to
+    for {_from, to} <- Global.silent(paths, @answer_timeout), uniq: true, do: to
   end
 
   @doc """

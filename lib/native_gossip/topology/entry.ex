@@ -101,6 +101,10 @@ defmodule NativeGossip.Topology.Entry do
     end
   end
 
+  @doc "The hidden nodes that a loop hears. The others are consoles and tools."
+  @spec hidden_peers(Native.t()) :: [node]
+  def hidden_peers(native), do: Enum.filter(Node.list(:hidden), &Native.place(native, "#{&1}"))
+
   @doc "The tables of all entries in this VM. This looks at every ETS table."
   @spec tables() :: [:ets.table()]
   def tables, do: Enum.filter(:ets.all(), &(:ets.info(&1, :name) == __MODULE__))

@@ -7,7 +7,7 @@ defmodule NativeGossip.Topology.Setup do
   alias NativeGossip.Options
   alias NativeGossip.Options.{Checks, Release}
   alias NativeGossip.Topology.{Directory, Distribution, Entry}
-  alias NativeGossip.Util.Address
+  alias NativeGossip.Util.{Address, NodeName}
 
   defstruct udp_port: 45_892,
             group_family: :inet,
@@ -113,7 +113,7 @@ defmodule NativeGossip.Topology.Setup do
   # checked too, because a long name can lack a dot, as in `--name a@localhost`.
   defp name_kind(name) do
     flag? = match?({:ok, _name}, Distribution.flags()[:name])
-    if flag? or String.contains?("#{name}", [".", ":"]), do: :long, else: :short
+    if flag? or NodeName.long?("#{name}"), do: :long, else: :short
   end
 
   defp started_by do
