@@ -2,9 +2,6 @@ defmodule NativeGossip.Options.Release do
   @moduledoc false
   # Whether a release has started this VM, and with which command. The release's start script
   # exports both facts, as `RELEASE_NAME` and `RELEASE_COMMAND`.
-  #
-  # A running topology calls this module, so it avoids `System`, which the application's tests may
-  # mock.
 
   @spec running?() :: boolean
   def running?, do: get_env(~c"RELEASE_NAME") != nil or :code.get_mode() == :embedded

@@ -6,8 +6,6 @@ defmodule NativeGossip.Topology.Cookie do
   # dials sends a digest of its cookie. So anyone who can forge a heartbeat can get that digest,
   # and then find the cookie by brute force offline. Without a secret, any host can forge one, so
   # the cookie is then *withheld* from other hosts: they aren't dialled.
-  #
-  # This module avoids `Node`, which the application's tests may mock.
 
   alias NativeGossip.{Native, Otp}
   alias NativeGossip.Topology.{Directory, Distribution, Entry}

@@ -91,8 +91,6 @@ defmodule NativeGossip.Topology.Setup do
   defp of_entry(nil), do: of_vm()
   defp of_entry(%Entry{} = entry), do: new(entry.options, entry.heartbeat_form)
 
-  # Each log line needs this, so it avoids `Application` and `Node`, which the application's tests
-  # may mock.
   defp of_vm do
     name = if :erlang.is_alive(), do: node()
     {family, transport} = Distribution.carrier()

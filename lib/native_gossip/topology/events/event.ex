@@ -51,7 +51,6 @@ defmodule NativeGossip.Topology.Events.Event do
   end
 
   def refusal(%{cause: :filtered} = fields, %{allow: patterns}) do
-    # Not `Node.alive?/0`, which the application's tests may mock.
     named? = :erlang.is_alive()
     excludes_self? = named? and not Enum.any?(patterns, &Native.matches?(&1, "#{node()}"))
     {:packets_refused, Map.merge(fields, %{allow: patterns, excludes_self: excludes_self?})}
