@@ -80,9 +80,6 @@ defmodule NativeGossip.Doctor.Text do
     [:yellow, "The cluster was not tested, because no other host was heard.", :reset, advice]
   end
 
-  defp verdict(:ok, [], %{nodes: []}),
-    do: [:yellow, "No node could be tested, because none was heard.", :reset]
-
   defp verdict(:ok, [], facts) do
     caveat = if facts.status.node, do: "", else: " The cookies may still differ."
     [:green, "Nothing wrong found, #{count(length(facts.nodes), "node")} heard.", :reset, caveat]

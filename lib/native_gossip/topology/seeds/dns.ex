@@ -3,7 +3,8 @@ defmodule NativeGossip.Topology.Seeds.Dns do
   # Resolves the host name of a seed. If the name has no address of its own, this looks up its SRV
   # records, and returns the addresses of their targets.
 
-  alias NativeGossip.{Options, Otp}
+  alias NativeGossip.Otp
+  alias NativeGossip.Options.Schema
   alias NativeGossip.Util.{Address, Deadline}
 
   # In ms. The timeout for the SRV query, and for the lookup of each target. It is well below the
@@ -84,7 +85,7 @@ defmodule NativeGossip.Topology.Seeds.Dns do
 
     # Keeps one target more than the limit of seeds, so that `SeedList` can still warn that the
     # limit was exceeded.
-    (:lists.usort(targets) -- ["", "."]) |> Enum.take(Options.max_seeds() + 1)
+    (:lists.usort(targets) -- ["", "."]) |> Enum.take(Schema.max_seeds() + 1)
   end
 
   # Queries the name in all search domains concurrently, so that their timeouts don't add up. The

@@ -4,7 +4,7 @@ defmodule NativeGossip.Topology.Seeds.SeedList do
   # stops resolving keeps its last addresses. A name also keeps the address of a connected peer if
   # a new answer lacks it, because some name servers only return a few records at a time.
 
-  alias NativeGossip.Options
+  alias NativeGossip.Options.Schema
   alias NativeGossip.Topology.Events.Event
   alias NativeGossip.Topology.Seeds.Dns
   alias NativeGossip.Util.{Address, Clock}
@@ -64,7 +64,7 @@ defmodule NativeGossip.Topology.Seeds.SeedList do
   defp resolve_all(names, family, resolver, timeout) do
     names
     |> Task.async_stream(&{&1, resolve(&1, family, resolver)},
-      max_concurrency: Options.max_seeds(),
+      max_concurrency: Schema.max_seeds(),
       ordered: false,
       timeout: timeout,
       on_timeout: :kill_task,
@@ -135,12 +135,12 @@ defmodule NativeGossip.Topology.Seeds.SeedList do
 
   @doc """
   Where to send heartbeats, with one list for each seed. If there are more targets than
-  `Options.max_seeds/0`, addresses that come from host names are dropped before literal ones.
+  `Schema.max_seeds/0`, addresses that come from host names are dropped before literal ones.
   """
   @spec targets(t) :: [[target, ...]]
   def targets(list) do
     entries = entries(list)
-    kept = entries |> distinct() |> Enum.take(Options.max_seeds()) |> MapSet.new()
+    kept = entries |> distinct() |> Enum.take(Schema.max_seeds()) |> MapSet.new()
 
     entries
     |> Enum.map(fn targets -> Enum.filter(targets, &(&1 in kept)) end)
@@ -161,8 +161,8 @@ defmodule NativeGossip.Topology.Seeds.SeedList do
   def warnings(list) do
     unresolved = for {_name, {_since, event}} <- list.failures, do: event
 
-    if length(distinct(entries(list))) > Options.max_seeds() do
-      unresolved ++ [{:seeds_cut, %{max: Options.max_seeds()}}]
+    if length(distinct(entries(list))) > Schema.max_seeds() do
+      unresolved ++ [{:seeds_cut, %{max: Schema.max_seeds()}}]
     else
       unresolved
     end
