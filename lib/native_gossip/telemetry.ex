@@ -2,8 +2,8 @@ defmodule NativeGossip.Telemetry do
   alias NativeGossip.Events
   alias NativeGossip.Diagnosis.Snapshot
   alias NativeGossip.Output.Log
-  alias NativeGossip.Topology.Directory
-  alias NativeGossip.Topology.Events.{Event, EventDocs, EventTable}
+  alias NativeGossip.Topology.{Directory, Event}
+  alias NativeGossip.Topology.Events.{EventDocs, EventTable}
   alias NativeGossip.Util.Crash
 
   @moduledoc """

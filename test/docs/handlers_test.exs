@@ -2,7 +2,7 @@ defmodule NativeGossip.Docs.HandlersTest do
   @moduledoc "The handlers in the docs of `NativeGossip.Telemetry` work as they stand there."
   use ExUnit.Case
 
-  alias NativeGossip.Topology.Events.Event
+  alias NativeGossip.Topology.Event
 
   setup_all do
     {:docs_v1, _, _, _, %{"en" => docs}, _, _} = Code.fetch_docs(NativeGossip.Telemetry)

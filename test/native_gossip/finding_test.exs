@@ -4,7 +4,7 @@ defmodule NativeGossip.FindingTest do
 
   alias NativeGossip.{Events, Finding, Native, Options, Probe, Status}
   alias NativeGossip.ClusterMap.Reports
-  alias NativeGossip.Diagnosis.Probe.Causes
+  alias NativeGossip.Diagnosis.Causes
   alias NativeGossip.Diagnosis.Rules.StatusRules
   alias NativeGossip.Output.Findings.Table
   alias NativeGossip.Topology.Setup

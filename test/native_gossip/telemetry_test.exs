@@ -4,7 +4,7 @@ defmodule NativeGossip.TelemetryTest do
 
   alias NativeGossip.{Events, Telemetry}
   alias NativeGossip.Test.{Loopback, ReferencePeer}
-  alias NativeGossip.Topology.Events.Event
+  alias NativeGossip.Topology.Event
 
   @log "native_gossip.log"
 

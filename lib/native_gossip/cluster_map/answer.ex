@@ -5,8 +5,7 @@ defmodule NativeGossip.ClusterMap.Answer do
 
   alias NativeGossip.{Peer, Status}
   alias NativeGossip.ClusterMap.WireFormat
-  alias NativeGossip.Diagnosis.{HeldStart, Snapshot}
-  alias NativeGossip.Diagnosis.Rules.Thresholds
+  alias NativeGossip.Diagnosis.{HeldStart, Snapshot, Thresholds}
   alias NativeGossip.Options.Enabled
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Directory, Setup}

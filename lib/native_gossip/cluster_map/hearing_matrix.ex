@@ -4,7 +4,7 @@ defmodule NativeGossip.ClusterMap.HearingMatrix do
   # peers.
 
   alias NativeGossip.ClusterMap
-  alias NativeGossip.Diagnosis.Rules.Thresholds
+  alias NativeGossip.Diagnosis.Thresholds
 
   @typedoc """
   How `from` sees `to`. If no heartbeats arrive, `hearing` is `:deaf` if `to` is known to send

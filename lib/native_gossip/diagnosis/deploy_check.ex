@@ -3,9 +3,8 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   # Implements `NativeGossip.check!/2`. It only reads the state of this node.
 
   alias NativeGossip.{Native, Otp, Probe}
-  alias NativeGossip.Diagnosis.{HeldStart, Snapshot}
-  alias NativeGossip.Diagnosis.Probe.Causes
-  alias NativeGossip.Diagnosis.Rules.{StatusRules, Thresholds}
+  alias NativeGossip.Diagnosis.{Causes, HeldStart, Snapshot, Thresholds}
+  alias NativeGossip.Diagnosis.Rules.StatusRules
   alias NativeGossip.Options.{Arguments, Redacted}
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.{Directory, Entry, Setup}

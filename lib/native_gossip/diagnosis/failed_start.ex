@@ -7,8 +7,7 @@ defmodule NativeGossip.Diagnosis.FailedStart do
   # node would only report after a grace period.
 
   alias NativeGossip.{Finding, Peer}
-  alias NativeGossip.Diagnosis.{HeldStart, Snapshot}
-  alias NativeGossip.Diagnosis.Probe.Prober
+  alias NativeGossip.Diagnosis.{HeldStart, Prober, Snapshot}
   alias NativeGossip.Diagnosis.Rules.{EventRules, StatusRules}
   alias NativeGossip.Output.{Log, Seeds, Words}
   alias NativeGossip.Output.Findings.Caveats

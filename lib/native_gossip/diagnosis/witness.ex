@@ -7,7 +7,7 @@ defmodule NativeGossip.Diagnosis.Witness do
   use GenServer
 
   alias NativeGossip.Otp
-  alias NativeGossip.Diagnosis.Probe.Causes
+  alias NativeGossip.Diagnosis.Causes
   alias NativeGossip.Topology.Connector
   alias NativeGossip.Util.Crash
 

@@ -3,7 +3,7 @@ defmodule NativeGossip.Doctor.Probes do
   # Probes the peers that the doctor has heard.
 
   alias NativeGossip.{Native, Otp, Peer}
-  alias NativeGossip.Diagnosis.Probe.Prober
+  alias NativeGossip.Diagnosis.Prober
   alias NativeGossip.Topology.Distribution
   alias NativeGossip.Util.{Address, NodeName}
 

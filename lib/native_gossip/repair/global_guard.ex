@@ -16,8 +16,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   use GenServer
 
   alias NativeGossip.Repair.{ExchangeWatcher, LeakedLock, NameExchange}
-  alias NativeGossip.Topology.{Directory, Reporter}
-  alias NativeGossip.Topology.Events.Event
+  alias NativeGossip.Topology.{Directory, Event, Reporter}
   alias NativeGossip.Util.{Clock, Deadline}
 
   # Guards on other nodes send to this name, whatever their version, so it must not change.

@@ -11,8 +11,7 @@ defmodule NativeGossip.Topology.Directory do
   alias NativeGossip.{Native, Options}
   alias NativeGossip.Options.{Enabled, Redacted, Release}
   alias NativeGossip.Output.Words
-  alias NativeGossip.Topology.Entry
-  alias NativeGossip.Topology.Events.Event
+  alias NativeGossip.Topology.{Entry, Event}
 
   @doc """
   Registers the calling strategy. The other functions only find its topology once its `Loop`

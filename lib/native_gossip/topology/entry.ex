@@ -13,7 +13,7 @@ defmodule NativeGossip.Topology.Entry do
 
   alias Cluster.Strategy.State
   alias NativeGossip.{Native, Options}
-  alias NativeGossip.Topology.Events.Event
+  alias NativeGossip.Topology.Event
 
   @enforce_keys [
     :topology,

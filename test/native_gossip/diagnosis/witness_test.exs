@@ -10,8 +10,7 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
 
   alias NativeGossip.Probe
   alias NativeGossip.Dev.{Await, Beam, Epmd}
-  alias NativeGossip.Diagnosis.Witness
-  alias NativeGossip.Diagnosis.Probe.Causes
+  alias NativeGossip.Diagnosis.{Causes, Witness}
 
   setup do
     %{epmd: Epmd.start_link().port}

@@ -11,7 +11,7 @@ defmodule NativeGossip.Strategy.RunningNodeTest do
 
   alias NativeGossip.{Native, Strategy}
   alias NativeGossip.Dev.{Await, Beam, FreePort, Inside}
-  alias NativeGossip.Diagnosis.Probe.Prober
+  alias NativeGossip.Diagnosis.Prober
   alias NativeGossip.Test.ReferencePeer
   alias NativeGossip.Topology.Seeds
 

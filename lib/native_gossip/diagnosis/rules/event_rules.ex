@@ -5,8 +5,8 @@ defmodule NativeGossip.Diagnosis.Rules.EventRules do
   alias NativeGossip.{Finding, Probe}
   alias NativeGossip.Output.Words
   alias NativeGossip.Output.Findings.Table
-  alias NativeGossip.Topology.{Cookie, Setup}
-  alias NativeGossip.Topology.Events.{Event, EventTable}
+  alias NativeGossip.Topology.{Cookie, Event, Setup}
+  alias NativeGossip.Topology.Events.EventTable
   alias NativeGossip.Util.Address
 
   @unreadable Table.tagged(:unreadable)

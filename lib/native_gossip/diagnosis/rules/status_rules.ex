@@ -4,11 +4,11 @@ defmodule NativeGossip.Diagnosis.Rules.StatusRules do
   # The core has decided which peers have a problem.
 
   alias NativeGossip.{Finding, Otp, Probe, Status}
-  alias NativeGossip.Diagnosis.Probe.{Causes, Evidence}
-  alias NativeGossip.Diagnosis.Rules.{EventRules, Thresholds}
+  alias NativeGossip.Diagnosis.{Causes, Thresholds}
+  alias NativeGossip.Diagnosis.Probe.Evidence
+  alias NativeGossip.Diagnosis.Rules.EventRules
   alias NativeGossip.Output.Findings.Table
-  alias NativeGossip.Topology.{AloneCheck, Setup}
-  alias NativeGossip.Topology.Events.Event
+  alias NativeGossip.Topology.{AloneCheck, Event, Setup}
   alias NativeGossip.Util.Address
 
   @typedoc """

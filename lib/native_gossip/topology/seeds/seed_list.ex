@@ -5,7 +5,7 @@ defmodule NativeGossip.Topology.Seeds.SeedList do
   # a new answer lacks it, because some name servers only return a few records at a time.
 
   alias NativeGossip.Options.Schema
-  alias NativeGossip.Topology.Events.Event
+  alias NativeGossip.Topology.Event
   alias NativeGossip.Topology.Seeds.Dns
   alias NativeGossip.Util.{Address, Clock}
 

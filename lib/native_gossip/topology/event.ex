@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.Events.Event do
+defmodule NativeGossip.Topology.Event do
   @moduledoc false
   # Emits the facts that a topology reports, as telemetry events. `EventTable` lists them.
 

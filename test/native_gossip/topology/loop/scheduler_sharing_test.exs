@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.SchedulerSharingTest do
+defmodule NativeGossip.Topology.Loop.SchedulerSharingTest do
   @moduledoc "More topologies than a BEAM has dirty IO schedulers, or two that do the same."
   use ExUnit.Case, async: true
 

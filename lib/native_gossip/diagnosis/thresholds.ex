@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.Rules.Thresholds do
+defmodule NativeGossip.Diagnosis.Thresholds do
   @moduledoc false
   # When a peer counts as silent, when a link counts as lossy, and how many findings are listed.
   # These are copies of the Rust core's thresholds. They are for data that the core doesn't judge

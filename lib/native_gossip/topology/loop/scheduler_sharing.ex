@@ -1,4 +1,4 @@
-defmodule NativeGossip.Topology.SchedulerSharing do
+defmodule NativeGossip.Topology.Loop.SchedulerSharing do
   @moduledoc false
   # Shares the dirty IO schedulers among the Rust loops of a VM. A loop occupies one of them while
   # it waits for packets. File operations and code loading need these schedulers too, so loops use
@@ -14,8 +14,7 @@ defmodule NativeGossip.Topology.SchedulerSharing do
 
   alias NativeGossip.Native
   alias NativeGossip.Otp.DirtyIo
-  alias NativeGossip.Topology.{Directory, Entry}
-  alias NativeGossip.Topology.Events.Event
+  alias NativeGossip.Topology.{Directory, Entry, Event}
   alias NativeGossip.Util.Clock
 
   @shift_ms 50
@@ -59,7 +58,7 @@ defmodule NativeGossip.Topology.SchedulerSharing do
   Says what the loop at `position` does at the time `now`: serve for the rest of its shift, or
   wait for its next one. Of all `loops`, only `at_once` may serve together. Times are in ms.
 
-      iex> alias NativeGossip.Topology.SchedulerSharing
+      iex> alias NativeGossip.Topology.Loop.SchedulerSharing
       iex> for position <- [0, 1, 4], do: SchedulerSharing.shift(position, 5, 2, 110)
       [wait: 40, wait: 40, serve: 40]
   """

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.Probe.Causes do
+defmodule NativeGossip.Diagnosis.Causes do
   @moduledoc false
   # An ETS table with all that is known about why connections fail. For each node, it keeps the
   # latest fact of each kind.

@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.Probe.Prober do
+defmodule NativeGossip.Diagnosis.Prober do
   @moduledoc false
   # Probes a peer whose connection fails, each time that the Rust core asks for a probe. It logs
   # the cause that the probe found when that cause changes.
@@ -6,8 +6,7 @@ defmodule NativeGossip.Diagnosis.Probe.Prober do
   use GenServer
 
   alias NativeGossip.{Peer, Probe}
-  alias NativeGossip.Diagnosis.Snapshot
-  alias NativeGossip.Diagnosis.Probe.Causes
+  alias NativeGossip.Diagnosis.{Causes, Snapshot}
   alias NativeGossip.Diagnosis.Rules.StatusRules
   alias NativeGossip.Topology.{Cookie, Entry, Reporter}
   alias NativeGossip.Topology.Events.Throttle

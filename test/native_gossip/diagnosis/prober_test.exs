@@ -1,4 +1,4 @@
-defmodule NativeGossip.Diagnosis.Probe.ProberTest do
+defmodule NativeGossip.Diagnosis.ProberTest do
   use NativeGossip.Test.StrategyCase
 
   alias NativeGossip.Dev.Await
@@ -7,7 +7,7 @@ defmodule NativeGossip.Diagnosis.Probe.ProberTest do
   @misspelt [connect: {:net_kernel, :connect, []}]
 
   test "nothing is probed with `probe: false`", %{port: port} do
-    prober = &Topology.part(start(port, probe: &1), NativeGossip.Diagnosis.Probe.Prober)
+    prober = &Topology.part(start(port, probe: &1), NativeGossip.Diagnosis.Prober)
     assert is_pid(prober.(true))
     stop()
     assert prober.(false) == nil
