@@ -21,7 +21,8 @@ defmodule NativeGossip.ClusterMap.Findings do
       answered
       |> Enum.zip_with(rows, &reports(&1, answers[&1.name], &2, present))
       |> Enum.concat()
-      |> Reports.merge(map.nodes)
+      |> Reports.merge()
+      |> Reports.blame_pairs(map.nodes)
 
     to_finding = &to_finding(&1, answers, map.node)
 

@@ -15,10 +15,10 @@ defmodule NativeGossip.ClusterMap.Reports do
   @type report :: {reporter :: String.t(), finding :: map}
 
   @doc "Returns the findings, each with `seen_by` and `faulty`."
-  @spec merge([report], nodes :: [map]) :: [map]
-  def merge(reports, nodes) do
+  @spec merge([report]) :: [map]
+  def merge(reports) do
     {of_links, others} = reports |> without_vague() |> Enum.split_with(&(link(&1) != nil))
-    blame_pairs(merge_identical(others) ++ merge_links(of_links), nodes)
+    merge_identical(others) ++ merge_links(of_links)
   end
 
   defp link({reporter, %{nodes: [other]}}), do: Enum.sort([reporter, other])
@@ -111,7 +111,8 @@ defmodule NativeGossip.ClusterMap.Reports do
   #
   # But a node that keeps restarting causes the same finding, paired with each of its healthy
   # peers. So if one of the two appears in more pairs than the other, only that node is blamed.
-  defp blame_pairs(findings, nodes) do
+  @spec blame_pairs(findings :: [map], nodes :: [map]) :: [map]
+  def blame_pairs(findings, nodes) do
     counts = links_per_node(for %{code: :kept_apart, nodes: [_, _] = pair} <- findings, do: pair)
 
     Enum.map(findings, fn
