@@ -16,14 +16,14 @@ defmodule NativeGossip.Output.Json do
   # Names come from the network, and some characters beyond ASCII control a terminal.
   defp jason(term), do: Jason.encode!(term, escape: :unicode_safe)
 
-  # Each map is encoded at once, so that a large result never exists twice as terms. Since OTP 26,
-  # the order of a map's keys differs from one VM to the next.
+  # Since OTP 26, the order of a map's keys differs from one VM to the next.
   defp prepare(map) when is_map(map) and not is_struct(map) do
     pairs = for {key, value} <- List.keysort(Map.to_list(map), 0), do: {key, prepare(value)}
-    Jason.Fragment.new(jason(%Jason.OrderedObject{values: pairs}))
+    %Jason.OrderedObject{values: pairs}
   end
 
-  defp prepare(list) when is_list(list), do: Enum.map(list, &prepare/1)
+  # Each list is encoded at once, so that a large result never exists twice as terms.
+  defp prepare(list) when is_list(list), do: Jason.Fragment.new(jason(Enum.map(list, &prepare/1)))
 
   defp prepare(text) when is_binary(text),
     do: if(String.valid?(text), do: text, else: inspect(text))
