@@ -27,7 +27,7 @@ defmodule NativeGossip.Resolve.Vpn do
     # such as to a VPN that is only meant for logins.
     cond do
       far == [] -> addresses
-      Address.parse(host) == :error and Otp.in_hosts_file(host, family) != [] -> near
+      Address.parse(host) == :error and Otp.HostsFile.addresses(host, family) != [] -> near
       NodeName.long?(host) -> near ++ on_own_network(far, family)
       true -> addresses
     end

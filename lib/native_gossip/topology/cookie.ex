@@ -8,6 +8,7 @@ defmodule NativeGossip.Topology.Cookie do
   # the cookie is then *withheld* from other hosts: they aren't dialled.
 
   alias NativeGossip.{Native, Otp}
+  alias NativeGossip.Otp.HostsFile
   alias NativeGossip.Topology.{Directory, Distribution, Entry}
   alias NativeGossip.Util.{Address, NodeName}
 
@@ -84,7 +85,7 @@ defmodule NativeGossip.Topology.Cookie do
   defp addresses(host) do
     case Address.parse(host, &:inet.parse_strict_address/1) do
       {:ok, address} -> [address]
-      :error -> Otp.in_hosts_file(host, elem(Distribution.carrier(), 0))
+      :error -> HostsFile.addresses(host, elem(Distribution.carrier(), 0))
     end
   end
 end

@@ -5,6 +5,7 @@ defmodule NativeGossip.Topology.Seeds.Dns do
 
   alias NativeGossip.Otp
   alias NativeGossip.Options.Schema
+  alias NativeGossip.Otp.HostsFile
   alias NativeGossip.Util.{Address, Deadline}
 
   # In ms. The timeout for the SRV query, and for the lookup of each target. It is well below the
@@ -148,7 +149,7 @@ defmodule NativeGossip.Topology.Seeds.Dns do
   defp of_target(target, family) do
     type = if family == :inet, do: :a, else: :aaaa
 
-    with [] <- Otp.in_hosts_file(target, family) do
+    with [] <- HostsFile.addresses(target, family) do
       target
       |> candidates()
       |> Stream.map(&records(ask(&1, type, [])))
