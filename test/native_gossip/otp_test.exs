@@ -237,6 +237,20 @@ defmodule NativeGossip.OtpTest do
     assert Await.until("it is taken", locks, &match?([{^resource, ^requester, _}], &1))
   end
 
+  test "a lock counts although its request still waits in global's mailbox", context do
+    a = start(context, "a")
+
+    locks =
+      run(a, """
+      :sys.suspend(:global_name_server)
+      :gen_server.send_request(:global_name_server, {:set_lock, {:resource, self()}})
+      :timer.apply_after(500, :sys, :resume, [:global_name_server])
+      NativeGossip.Otp.Global.locks(node(), node())
+      """)
+
+    assert [%{resource: :resource}] = locks
+  end
+
   test "no question about global dials a node", context do
     [a, b] = Enum.map(~w(a b), &start(context, &1))
 

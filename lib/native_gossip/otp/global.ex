@@ -201,11 +201,15 @@ defmodule NativeGossip.Otp.Global do
     end)
   end
 
-  @doc "The locks that processes of the node `holder` have on `node`."
+  @doc """
+  The locks that processes of the node `holder` have on `node`. The table is only read after that
+  node's `global` has handled the requests in its mailbox. Otherwise a lock that is being taken on
+  all nodes would seem to be missing on a busy one.
+  """
   @spec locks(node, holder :: node) :: [lock]
   def locks(node, holder) do
     or_else([], fn ->
-      [table] = ask(node, [{:ets, :tab2list, [:global_locks]}])
+      [@protocol, table] = ask(node, [protocol(), {:ets, :tab2list, [:global_locks]}])
 
       for {resource, _requester, holders} <- table,
           {pid, monitor} <- holders,
