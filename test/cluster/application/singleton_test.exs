@@ -106,6 +106,22 @@ defmodule NativeGossip.Cluster.Application.SingletonTest do
     assert await_single(beams) in standbys
   end
 
+  test "a start that fails leaves the name with a worker that has got it meanwhile", context do
+    [failing, healthy | _] = beams = nodes(context)
+    Enum.each(beams, &Lan.child/1)
+    Global.await_sync(beams)
+    settings = [init: {:stop, :db_down}, init_ms: 3_000]
+    Beam.call(failing, Application, :put_all_env, [[my_app: settings]])
+    Beam.call(failing, Inside, :start_application, [[MyApp.Singleton]])
+    Await.until("it tries", fn -> Global.owner(failing, MyApp.Worker) end, & &1)
+
+    {:ok, worker} = Beam.call(healthy, GenServer, :start, [MyApp.Worker, []])
+    :yes = Beam.call(healthy, :global, :re_register_name, [MyApp.Worker, worker])
+    log = fn -> inspect(Beam.logs(failing)) end
+    Await.until("the start has failed", log, &(&1 =~ "didn't start"))
+    assert Global.owner(healthy, MyApp.Worker) == healthy.name
+  end
+
   test "when a netsplit heals, the worker that loses can save its state", context do
     [host | _] = hosts = Enum.map(1..2, &Lan.host(context.network, &1))
     beams = Enum.map(hosts, &Lan.room(&1, env: @env))
