@@ -40,11 +40,11 @@ defmodule NativeGossip.Topology.Cookie do
   end
 
   @doc """
-  Whether the VM got several cookies by `-setcookie`. Erlang then ignores them all, even equal
-  ones, and takes the generated one.
+  Whether the VM got `-setcookie` several times. Erlang then ignores them all, even if they are
+  equal or one lacks its value, and takes the generated cookie.
   """
   @spec flags_cancel?() :: boolean
-  def flags_cancel?, do: own_flags(flags()) > 1
+  def flags_cancel?, do: length(own_flags(flags())) > 1
 
   defp guards?(entry), do: entry.heartbeat_form == :plain and Entry.connects_by_erlang?(entry)
 
@@ -53,11 +53,12 @@ defmodule NativeGossip.Topology.Cookie do
 
   defp looks_generated?(cookie), do: Atom.to_string(cookie) =~ ~r/\A[A-Z]{20}\z/
 
-  defp passed?(cookie, flags),
-    do: own_flags(flags) == 1 or Enum.any?(flags, &(Atom.to_charlist(cookie) in &1))
+  defp passed?(cookie, flags) do
+    match?([[_cookie]], own_flags(flags)) or Enum.any?(flags, &(Atom.to_charlist(cookie) in &1))
+  end
 
   # The flag has another form, `-setcookie NODE COOKIE`, which only applies to one peer.
-  defp own_flags(flags), do: Enum.count(flags, &match?([_cookie], &1))
+  defp own_flags(flags), do: Enum.filter(flags, &(length(&1) <= 1))
 
   defp flags do
     case :init.get_argument(:setcookie) do

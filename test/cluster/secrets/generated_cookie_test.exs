@@ -90,10 +90,16 @@ defmodule NativeGossip.Cluster.Secrets.GeneratedCookieTest do
     end
   end
 
-  test "the advice names two flags that cancel each other", context do
-    one = beam(context, context.here, cookie: "ours", args: ~w(-setcookie ours))
-    Lan.join(one, [])
-    listen(beam(context, context.there))
-    assert await_finding(one, :cookie_generated).fix =~ "Two -setcookie flags cancel"
+  for {flags, options, advice} <- [
+        {"two equal flags", [cookie: "ours", args: ~w(-setcookie ours)], "flags cancel"},
+        {"a bare flag beside one", [cookie: "ours", args: ~w(-setcookie)], "flags cancel"},
+        {"only a bare flag", [args: ~w(-setcookie)], "with --cookie"}
+      ] do
+    test "with #{flags}, the cookie is the generated one", context do
+      one = beam(context, context.here, unquote(options))
+      Lan.join(one, [])
+      listen(beam(context, context.there))
+      assert await_finding(one, :cookie_generated).fix =~ unquote(advice)
+    end
   end
 end
