@@ -4,7 +4,10 @@ defmodule NativeGossip.Options.Release do
   # exports both facts, as `RELEASE_NAME` and `RELEASE_COMMAND`.
 
   @spec running?() :: boolean
-  def running?, do: get_env(~c"RELEASE_NAME") != nil or :code.get_mode() == :embedded
+  def running?, do: get_env(~c"RELEASE_NAME") != nil or embedded?()
+
+  # On OTP 25, `:code.get_mode/0` waits for the code server, and each event asks this.
+  defp embedded?, do: match?({:ok, [[~c"embedded"] | _]}, :init.get_argument(:mode))
 
   @spec server?() :: boolean
   def server?, do: command() in ~w(start start_iex daemon daemon_iex)

@@ -64,8 +64,9 @@ defmodule NativeGossip.Resolve.Dialler do
   """
   @spec enable() :: :ok
   def enable do
-    # Loading a module needs a process of normal priority, for which a dial must not wait.
-    :ok = :code.ensure_modules_loaded([Hearsay, Route, Vpn])
+    # Loading a module needs a process of normal priority, for which a dial must not wait. This
+    # runs for each peer, and `:code.ensure_modules_loaded/1` takes 10 ms even if all are loaded.
+    Enum.each([Hearsay, Route, Vpn, Otp.HostsFile], &:code.ensure_loaded/1)
     if enabled?(), do: :ok, else: :persistent_term.put(__MODULE__, true)
   end
 

@@ -45,6 +45,33 @@ defmodule NativeGossip.Cluster.Resolve.OverloadTest do
     assert starved == {:during, found}
   end
 
+  test "hearing and dialling a peer doesn't call the code server", %{network: network} do
+    [here, first, second] = for n <- 1..3, do: Lan.host(network, n)
+    one = start(here, ~w(-connect_all false), [])
+
+    meet = fn host ->
+      peer = start(host, ~w(-connect_all false), connect: {:erlang, :is_atom, []})
+      log = fn -> Enum.join(Lan.lines(one)) end
+      Await.until("it has dialled", log, &(&1 =~ "connected to #{inspect(peer.name)}"))
+    end
+
+    meet.(first)
+    tracer = Beam.call(one, :erlang, :spawn, [:timer, :sleep, [:infinity]])
+    server = Beam.call(one, :erlang, :whereis, [:code_server])
+    loaded = Beam.call(one, :erlang, :loaded, [])
+    1 = Beam.call(one, :erlang, :trace, [server, true, [:receive, tracer: tracer]])
+    meet.(second)
+
+    {:messages, traces} = Beam.call(one, :erlang, :process_info, [tracer, :messages])
+    requests = for {:trace, _, :receive, {:code_call, _, request}} <- traces, do: request
+    new = Beam.call(one, :erlang, :loaded, []) -- loaded
+    assert Enum.reject(requests, &loads?(&1, new)) == []
+  end
+
+  # Outside a release, each module is loaded at its first use.
+  defp loads?(request, modules),
+    do: is_tuple(request) and Enum.any?(Tuple.to_list(request), &(&1 in modules))
+
   test "a node answers a peer's question at high priority", %{network: network} do
     beam = start(Lan.host(network, 1), [], [])
     answer = ~S|NativeGossip.Topology.Hearsay.tell("app@room2"); Process.info(self(), :priority)|
