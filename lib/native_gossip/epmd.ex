@@ -4,7 +4,7 @@ defmodule NativeGossip.Epmd do
   `NativeGossip.Strategy`.
 
   A peer is dialled at the address of its name, or else at one that its signed heartbeats come
-  from, on the port that they name. A name that leads
+  from, on the port that they name. A name that may lead
   [into a VPN](configuration.md#keeping-connections-inside-a-vpn) is the exception. If
   Erlang can't find a node that isn't heard, connected nodes are asked for its address. See
   [names without DNS](configuration.md#names-without-dns). No other name lookup in the VM changes.
@@ -86,7 +86,7 @@ defmodule NativeGossip.Epmd do
   end
 
   defp dial(name, host, family) do
-    case Dialler.find(%Dialler{name: name, host: host, family: family}) do
+    case Dialler.find(%{name: name, host: host, family: family, ours: node()}) do
       {:ok, {address, port}} -> {:ok, address, port, @version}
       :erlang -> :inet.getaddr(host, family)
       {:error, reason} -> {:error, reason}

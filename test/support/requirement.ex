@@ -46,10 +46,6 @@ defmodule NativeGossip.Test.Requirement do
     unmet("forgetting a membership needs a bridge that tells its groups", ~w(ip bridge), command)
   end
 
-  @doc "A point-to-point interface, tried in a namespace of its own."
-  @spec tunnel :: String.t() | nil
-  def tunnel, do: unmet("a tunnel needs /dev/net/tun", ["ip"], ~w(ip tuntap add vpn0 mode tun))
-
   @doc "Permission to run a command as another user."
   @spec other_user :: String.t() | nil
   def other_user do

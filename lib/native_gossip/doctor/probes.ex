@@ -18,7 +18,7 @@ defmodule NativeGossip.Doctor.Probes do
   @spec run(facts, places :: %{String.t() => Native.place() | nil}) :: facts when facts: map
   def run(facts, places) do
     peers = choose(facts)
-    results = with_likeliest_flags(peers, &probe_all(peers, facts, places, &1))
+    results = with_likeliest_flags(peers, facts, &probe_all(peers, facts, places, &1))
 
     {consoles, others} =
       peers
@@ -46,12 +46,12 @@ defmodule NativeGossip.Doctor.Probes do
   # If this VM isn't a node, the probe has no distribution settings to copy. It gets a made-up
   # name for the handshake, and the IP family in which more of the nodes answer. That needn't be
   # the family of their heartbeats.
-  defp with_likeliest_flags(peers, probe_all) do
+  defp with_likeliest_flags(peers, facts, probe_all) do
     if Node.alive?() do
       probe_all.([])
     else
       {family, transport} = Distribution.carrier()
-      ours = :"native_gossip_doctor@#{:net_adm.localhost()}"
+      ours = :"native_gossip_doctor@#{own_host(facts.nodes)}"
       over = &probe_all.(ours: ours, carrier: {&1, transport})
 
       cond do
@@ -59,6 +59,14 @@ defmodule NativeGossip.Doctor.Probes do
         Enum.any?(peers, &ipv6_name?/1) -> probe_mixed_names(peers, over)
         true -> or_other_family(over.(family), family, over)
       end
+    end
+  end
+
+  # Where a node may dial depends on its own name, so the doctor takes that of the node beside it.
+  defp own_host(nodes) do
+    case Enum.find(nodes, &(&1.address != nil and Address.local?(&1.address))) do
+      nil -> :net_adm.localhost()
+      beside -> NodeName.host(beside.name)
     end
   end
 

@@ -8,15 +8,19 @@ defmodule NativeGossip.Otp.HostsFile do
   alias NativeGossip.Util.{Address, Deadline}
 
   @doc """
-  The addresses that the file has for a name, in any letter case. Empty if it can't be read.
+  The addresses that the file has for a name, in any letter case. Empty if it can't be read. As
+  with the resolver, an address stands for itself.
 
   This needs no process of normal priority, so a dial may call it.
   """
   @spec addresses(name :: String.t(), Address.family(), file :: Path.t()) :: [:inet.ip_address()]
   def addresses(name, family, file \\ path(:os.type())) do
     # The file's text is freed when the process of `Deadline` ends.
-    case Deadline.within(:infinity, fn -> search(file, name) end) do
-      {:ok, addresses} -> Enum.filter(addresses, &(Address.family(&1) == family))
+    result =
+      with :error <- parse(name), do: Deadline.within(:infinity, fn -> search(file, name) end)
+
+    case result do
+      {:ok, found} -> Enum.filter(List.wrap(found), &(Address.family(&1) == family))
       {:error, _unreadable} -> []
     end
   end
@@ -46,12 +50,14 @@ defmodule NativeGossip.Otp.HostsFile do
 
     with false <- String.contains?(before, "#"),
          [first | _aliases] <- :binary.split(before, [" ", "\t"], [:global, :trim_all]),
-         {:ok, address} <- Address.parse(first, &:inet.parse_strict_address/1) do
+         {:ok, address} <- parse(first) do
       [address]
     else
       _comment_or_invalid -> []
     end
   end
+
+  defp parse(text), do: Address.parse(text, &:inet.parse_strict_address/1)
 
   defp line_start(text, at) do
     if at == 0 or :binary.at(text, at - 1) == ?\n, do: at, else: line_start(text, at - 1)

@@ -24,15 +24,9 @@ defmodule NativeGossip.Resolve.Dialler do
   #     strategy's attempts to connect has failed.
 
   alias NativeGossip.{Native, Otp}
-  alias NativeGossip.Resolve.{Hearsay, Route, Vpn}
+  alias NativeGossip.Resolve.{Hearsay, Lookup, Route, Vpn}
   alias NativeGossip.Topology.{Directory, Distribution, Entry}
-  alias NativeGossip.Util.{Address, Deadline}
-
-  @enforce_keys [:name, :host, :family]
-  defstruct @enforce_keys
-
-  @typedoc "The node `name@host`, and the family of the carrier."
-  @type t :: %__MODULE__{name: charlist, host: charlist, family: Address.family()}
+  alias NativeGossip.Util.Deadline
 
   # All times are in ms. This is how long a way runs before the next one starts too. On a LAN,
   # that is enough for it to succeed or fail.
@@ -45,10 +39,6 @@ defmodule NativeGossip.Resolve.Dialler do
   # The first address may be inside a VPN. It gets enough time to resend a lost packet before the
   # next one is tried.
   @address_head_start 1_200
-
-  # How long a dial waits for the host name to resolve before the race starts anyway, as when the
-  # name server is down. Erlang's way then keeps waiting for the name.
-  @lookup_timeout 300
 
   # The pause between two rounds of `search/1`, which asks where a node is.
   @search_pause 25
@@ -66,7 +56,7 @@ defmodule NativeGossip.Resolve.Dialler do
   def enable do
     # Loading a module needs a process of normal priority, for which a dial must not wait. This
     # runs for each peer, and `:code.ensure_modules_loaded/1` takes 10 ms even if all are loaded.
-    Enum.each([Hearsay, Route, Vpn, Otp.HostsFile], &:code.ensure_loaded/1)
+    Enum.each([Hearsay, Lookup, Route, Vpn, Otp.HostsFile], &:code.ensure_loaded/1)
     if enabled?(), do: :ok, else: :persistent_term.put(__MODULE__, true)
   end
 
@@ -77,7 +67,8 @@ defmodule NativeGossip.Resolve.Dialler do
   Returns the endpoint to dial, or `:erlang` if Erlang should resolve the name and ask epmd as
   usual.
   """
-  @spec find(t) :: {:ok, Otp.endpoint()} | :erlang | {:error, :eagain | :ehostunreach}
+  @spec find(Lookup.target()) ::
+          {:ok, Otp.endpoint()} | :erlang | {:error, :eagain | :ehostunreach}
   def find(target) do
     case heard(target) do
       nil -> find_unheard(target)
@@ -86,7 +77,7 @@ defmodule NativeGossip.Resolve.Dialler do
   end
 
   @doc "The topology with `resolve` that hears the node, and the place that it has for it."
-  @spec heard(t) :: {Entry.t(), Native.place()} | nil
+  @spec heard(Lookup.target()) :: {Entry.t(), Native.place()} | nil
   def heard(target) do
     Directory.resolving()
     |> Enum.map(&{&1, Native.place(&1.native, node_name(target))})
@@ -97,37 +88,6 @@ defmodule NativeGossip.Resolve.Dialler do
   # The lowest rank wins, and false is less than true. So prefer a place that isn't gone, then one
   # with proven addresses.
   defp rank(place), do: {place.gone, place.addresses == []}
-
-  @doc """
-  Resolves the node's name as a dial does. Returns the result, and the candidates that it leaves
-  of a place. A slow name is only awaited if `Vpn` asks for that, and then for up to `patience`.
-  """
-  @spec candidates(t, Native.place(), patience :: timeout) :: {Vpn.lookup(), [Route.candidate()]}
-  def candidates(target, place, patience),
-    do: candidates(target, place, look_up(target), patience)
-
-  defp candidates(%{family: family} = target, place, lookup, patience) do
-    host = List.to_string(target.host)
-    awaits? = Vpn.awaits_name?(host, family, lookup)
-    lookup = if awaits?, do: Vpn.await_name(host, family, patience), else: lookup
-    place = %{place | addresses: Vpn.confine(place.addresses, host, family, lookup)}
-    {lookup, Route.candidates(address_or_nil(lookup), place, family)}
-  end
-
-  defp look_up(target), do: resolve(target, @lookup_timeout)
-
-  # Erlang would pass even an address to the resolver of the OS.
-  defp resolve(target, timeout) do
-    with {:error, _a_name} <- parse(target) do
-      Deadline.within(timeout, fn -> :inet.getaddr(target.host, target.family) end)
-    end
-  end
-
-  defp parse(%{family: :inet, host: host}), do: :inet.parse_ipv4strict_address(host)
-  defp parse(%{family: :inet6, host: host}), do: :inet.parse_ipv6strict_address(host)
-
-  defp address_or_nil({:ok, address}), do: address
-  defp address_or_nil({:error, _reason}), do: nil
 
   defp find_heard(target, entry, place) do
     cond do
@@ -170,11 +130,17 @@ defmodule NativeGossip.Resolve.Dialler do
 
   defp choose(target, entry, place), do: sure_or(target, place, &race(target, entry, place, &1))
 
-  # Returns the endpoint without testing it if there is only one to choose (`Route.sure/3`).
-  # Otherwise calls `check` with the result of resolving the host name.
+  # Returns the endpoint without testing it if there is only one to choose (`Route.sure/3`), and
+  # `Vpn` allows that. Otherwise calls `check` with the result of resolving the host name.
   defp sure_or(target, place, check) do
-    lookup = look_up(target)
-    with :unsure <- Route.sure(lookup, place, target.family), do: check.(lookup)
+    lookup = Lookup.quick(target)
+
+    with {:ok, endpoint} <- Route.sure(lookup, place, target.family),
+         [^endpoint] <- Lookup.allowed(target, place, lookup) do
+      {:ok, endpoint}
+    else
+      _unsure_or_confined -> check.(lookup)
+    end
   end
 
   defp race(target, entry, place, lookup) do
@@ -228,13 +194,13 @@ defmodule NativeGossip.Resolve.Dialler do
   defp by_epmd(target, {:ok, address}), do: check({address, :epmd}, target)
 
   defp by_epmd(target, {:error, :timeout}) do
-    with {:ok, address} <- resolve(target, :infinity), do: check({address, :epmd}, target)
+    with {:ok, address} <- Lookup.resolve(target, :infinity), do: check({address, :epmd}, target)
   end
 
   defp by_epmd(_target, {:error, reason}), do: {:error, reason}
 
   defp as_erlang(target) do
-    with {:ok, address} <- resolve(target, :infinity),
+    with {:ok, address} <- Lookup.resolve(target, :infinity),
          {:ok, endpoint} <- ask_epmd(address, target),
          do: refuse_own(endpoint)
   end
@@ -257,7 +223,7 @@ defmodule NativeGossip.Resolve.Dialler do
   end
 
   defp by_place(target, place, lookup, accepted) do
-    {_lookup, candidates} = candidates(target, place, lookup, :infinity)
+    {_lookup, candidates} = Lookup.candidates(target, place, lookup, :infinity)
     candidates = Route.demote(candidates, accepted, place)
     checks = for candidate <- candidates, do: fn -> check(candidate, target) end
     Deadline.first(checks, @address_head_start, checks_timeout(place, candidates))
@@ -301,7 +267,7 @@ defmodule NativeGossip.Resolve.Dialler do
   end
 
   defp by_hearsay(target) do
-    Hearsay.ask(node_name(target), &by_place(target, &1, look_up(target), nil))
+    Hearsay.ask(node_name(target), &by_place(target, &1, Lookup.quick(target), nil))
   end
 
   ## Checks

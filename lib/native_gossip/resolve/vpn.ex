@@ -4,77 +4,77 @@ defmodule NativeGossip.Resolve.Vpn do
   # heartbeats come over the LAN. If a dial fell back to their address whenever the VPN is late,
   # the connection would stay on the LAN, in plain text.
   #
-  # No interface shows that an address belongs to a VPN that isn't up yet. So the rule covers each
-  # private address that someone has chosen for a node.
+  # A host can't tell a late VPN from a broken DNS. So a long name is only bypassed on the network
+  # to which this node's own name leads, which shows that the cluster is meant to use it.
 
-  alias NativeGossip.Otp
+  alias NativeGossip.Otp.HostsFile
+  alias NativeGossip.Topology.Seeds.Dns
   alias NativeGossip.Util.{Address, Deadline, NodeName}
 
   @typedoc "The result of resolving a node's host name."
   @type lookup :: {:ok, :inet.ip_address()} | {:error, term}
 
-  # In ms. This node's own name is usually an address, or in the hosts file.
-  @own_lookup_timeout 300
+  @typedoc "The host in the peer's name, the family of the carrier, and the node that dials."
+  @type dial :: %{host: String.t(), family: Address.family(), ours: node}
 
-  @doc "Those of a node's `addresses` that may be tried, given the lookup of its host name."
-  @spec confine([:inet.ip_address()], host :: String.t(), Address.family(), lookup) ::
-          [:inet.ip_address()]
-  def confine(addresses, host, family, {:ok, named}) do
+  @doc "Those of a peer's `addresses` that may be tried. The timeout is for this node's name."
+  @spec confine([:inet.ip_address()], dial, lookup, timeout) :: [:inet.ip_address()]
+  def confine(addresses, dial, {:ok, named}, timeout) do
     {near, far} = Enum.split_with(addresses, &may_replace?(named, &1))
 
-    # The hosts file comes late, because reading it needs a process of normal priority. A default
-    # short name from the DNS isn't chosen. It leads wherever the search domains happen to put it,
-    # such as to a VPN that is only meant for logins.
     cond do
       far == [] -> addresses
-      Address.parse(host) == :error and Otp.HostsFile.addresses(host, family) != [] -> near
-      NodeName.long?(host) -> near ++ on_own_network(far, family)
-      true -> addresses
+      in_hosts_file?(dial) -> near
+      short?(dial.host) -> addresses
+      true -> near ++ on_own_network(far, dial, timeout)
     end
   end
 
-  def confine(addresses, host, family, lookup),
-    do: if(awaits_name?(host, family, lookup), do: [], else: addresses)
+  def confine(addresses, dial, {:error, _reason}, timeout) do
+    if short?(dial.host), do: addresses, else: on_own_network(addresses, dial, timeout)
+  end
 
   defp may_replace?(named, other) do
     named == other or not Address.private?(named) or Address.local?(named) or
-      Address.same_subnet?(named, other)
+      Address.local?(other) or Address.same_subnet?(named, other)
   end
 
-  # If this node's own name leads to the network of an address, peers dial it over that network,
-  # so the cluster isn't in a VPN. The peer's name then has a stale record, or it is behind NAT.
-  defp on_own_network(addresses, family) do
-    look_up = fn -> :inet.getaddr(~c"#{NodeName.host(node())}", family) end
+  defp in_hosts_file?(%{host: host, family: family}),
+    do: Address.parse(host) == :error and HostsFile.addresses(host, family) != []
 
-    case Deadline.within(@own_lookup_timeout, look_up) do
-      {:ok, own} -> Enum.filter(addresses, &(Address.source_for(&1) == own))
-      {:error, _reason} -> []
+  # A default short name leads wherever the search domains happen to put it, such as to a VPN that
+  # is only meant for logins. A name like `kitchen.local` is on the LAN by definition.
+  defp short?(host) do
+    labels = host |> String.downcase(:ascii) |> String.split(".")
+    not NodeName.long?(host) or match?([_host, "local"], labels)
+  end
+
+  # An address of this host needs no lookup, since nothing leaves the host.
+  defp on_own_network(addresses, dial, timeout) do
+    {here, remote} = Enum.split_with(addresses, &Address.local?/1)
+    own = if remote == [], do: [], else: own_addresses(dial, timeout)
+    here ++ Enum.filter(remote, &among?(Address.source_for(&1), own))
+  end
+
+  defp among?(nil, _own), do: false
+
+  defp among?(source, own),
+    do: Enum.any?(own, &(&1 == source or Address.same_subnet?(&1, source)))
+
+  # Where this node's name leads. The DNS comes last, because it may be down.
+  defp own_addresses(%{ours: ours, family: family}, timeout) do
+    host = NodeName.host(ours)
+    listed = HostsFile.addresses(host, family)
+
+    with [] <- Enum.reject(listed, &Address.loopback?/1) do
+      case Deadline.within(timeout, fn -> ask_dns(host, family, listed) end) do
+        {:ok, addresses} -> addresses
+        {:error, _reason} -> []
+      end
     end
   end
 
-  @doc """
-  Whether a lookup has no answer yet, but the name may well lead into a tunnel of this host.
-  """
-  @spec awaits_name?(host :: String.t(), Address.family(), lookup) :: boolean
-  def awaits_name?(host, family, lookup) do
-    lookup == {:error, :timeout} and NodeName.long?(host) and
-      Enum.any?(Address.interfaces(family), &tunnel?/1)
-  end
-
-  defp tunnel?(interface),
-    do: :pointtopoint in interface.flags and Address.private?(interface.address)
-
-  @doc """
-  Waits for the lookup of a name. Erlang also returns `:nxdomain` if no name server answers, as
-  when that is inside the VPN. Here, that is `:timeout`.
-  """
-  @spec await_name(host :: String.t(), Address.family(), timeout) :: lookup
-  def await_name(host, family, timeout) do
-    Deadline.within(timeout, fn ->
-      unknown? = Task.async(Otp, :unknown_host?, [host, family])
-
-      with {:error, _reason} <- :inet.getaddr(~c"#{host}", family),
-           do: {:error, if(Task.await(unknown?, :infinity), do: :nxdomain, else: :timeout)}
-    end)
-  end
+  # Debian lists the host's name at the loopback. That says nothing, but the resolver stops there.
+  defp ask_dns(host, family, []), do: :inet.getaddrs(~c"#{host}", family)
+  defp ask_dns(host, family, _loopback), do: {:ok, Dns.from_name_server(host, family)}
 end

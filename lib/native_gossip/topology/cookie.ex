@@ -78,15 +78,8 @@ defmodule NativeGossip.Topology.Cookie do
     own_names = ["localhost", short_name, :net_adm.localhost(), NodeName.host(node())]
 
     String.downcase(host) in Enum.map(own_names, &String.downcase("#{&1}")) or
-      only_local?(addresses(host))
+      only_local?(HostsFile.addresses(host, elem(Distribution.carrier(), 0)))
   end
 
   defp only_local?(addresses), do: addresses != [] and Enum.all?(addresses, &Address.local?/1)
-
-  defp addresses(host) do
-    case Address.parse(host, &:inet.parse_strict_address/1) do
-      {:ok, address} -> [address]
-      :error -> HostsFile.addresses(host, elem(Distribution.carrier(), 0))
-    end
-  end
 end

@@ -3,7 +3,7 @@ defmodule NativeGossip.Cluster.Resolve.OverloadTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Tls}
-  alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Dev.Network.{Filter, Host}
   alias NativeGossip.Test.{Global, Load}
 
   defp start(host, args, options),
@@ -11,7 +11,7 @@ defmodule NativeGossip.Cluster.Resolve.OverloadTest do
 
   # The first lookup loads the code, as a release does at its start.
   defp find_starved(beam, host) do
-    arguments = [~c"app", ~c"room#{host.number}", :inet]
+    arguments = [~c"app", host, :inet]
     find = fn -> Beam.call(beam, NativeGossip.Epmd, :address_please, arguments) end
     found = Await.until("it finds the peer", find, &match?({:ok, _address, _port, 6}, &1))
     {found, Load.call_starved(beam, {NativeGossip.Epmd, :address_please, arguments}, 20_000)}
@@ -29,7 +29,23 @@ defmodule NativeGossip.Cluster.Resolve.OverloadTest do
       hidden = fn -> Beam.call(one, Node, :list, [:hidden]) end
       Await.until("they are connected", hidden, &(&1 == [other.name]))
 
-      {found, starved} = find_starved(one, there)
+      {found, starved} = find_starved(one, ~c"room#{there.number}")
+      assert starved == {:during, found}
+    end
+  end
+
+  @tag :tmp_dir
+  test "nor does that of a long name, if the hosts file has either node's name", context do
+    file = Path.join(context.tmp_dir, "hosts")
+    File.write!(file, "")
+    here = Host.with_hosts_file(Lan.host(context.network, 1), file)
+    there = Lan.host(context.network, 2)
+    one = Lan.child(Lan.room(here, host_name: "room1.test", args: ~w(+S 1)))
+    Lan.child(Lan.room(there, host_name: "room2.test", args: ~w(-hidden)))
+
+    for line <- ["10.77.0.1 room1.test", "10.77.0.2 room2.test"] do
+      File.write!(file, line)
+      {found, starved} = find_starved(one, ~c"room2.test")
       assert starved == {:during, found}
     end
   end
@@ -41,7 +57,7 @@ defmodule NativeGossip.Cluster.Resolve.OverloadTest do
     [_seed, one, _other] = beams = Enum.map(hosts, &start(&1, [], options))
     Global.await_sync(beams)
 
-    {found, starved} = find_starved(one, there)
+    {found, starved} = find_starved(one, ~c"room#{there.number}")
     assert starved == {:during, found}
   end
 

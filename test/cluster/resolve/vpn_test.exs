@@ -6,11 +6,13 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
   alias NativeGossip.Dev.Network.{Filter, Host}
-  alias NativeGossip.Test.{NameServer, Requirement}
+  alias NativeGossip.Test.{Manual, NameServer}
 
   @moduletag :tmp_dir
 
   @vpn {100, 64, 0, 2}
+  @lan {10, 77, 0, 2}
+  @only_listens [connect: {:erlang, :is_atom, []}]
 
   setup %{network: network, tmp_dir: folder} do
     hosts_file = Path.join(folder, "hosts")
@@ -18,7 +20,7 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
     [here, there] = for n <- 1..2, do: Lan.host(network, n)
     Filter.refuse_connections(here)
     Namespace.ip(there.enter, ["addr add 100.64.0.2/32 dev lo"])
-    %{here: Host.with_hosts_file(here, hosts_file), there: there}
+    %{here: Host.with_hosts_file(here, hosts_file), there: there, hosts_file: hosts_file}
   end
 
   # If two nodes dial each other at once, Erlang drops the attempt of the lesser name. So host 1
@@ -28,9 +30,6 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
 
   defp bring_up_vpn(context),
     do: Namespace.ip(context.here.enter, ["route add 100.64.0.2 dev eth0"])
-
-  defp add_tunnel(host),
-    do: Namespace.ip(host.enter, ["tuntap add vpn0 mode tun", "addr add 100.64.0.9/32 dev vpn0"])
 
   defp dialled(beam, peer),
     do: Beam.call(beam, NativeGossip.Topology.Distribution, :remote_address, [peer.name])
@@ -55,49 +54,104 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
     end
   end
 
-  @tag skip: Requirement.netns() || Requirement.tunnel()
-  test "a host with a tunnel waits for a name with a dot that resolves slowly", context do
+  # Starts both nodes, with a name server for host 1. Only the test dials.
+  defp hear(context, ours, theirs, zone) do
+    {server, here} = NameServer.start(context.here, context.tmp_dir, zone)
+    one = start(here, ours, @only_listens)
+    other = start(context.there, theirs, @only_listens)
+    await_heard(one, other)
+    {server, one, other}
+  end
+
+  defp await_heard(beam, peer) do
+    [name, host] = for part <- String.split("#{peer.name}", "@"), do: to_charlist(part)
+    target = %{name: name, host: host}
+    heard = fn -> Beam.call(beam, NativeGossip.Resolve.Dialler, :heard, [target]) end
+    Await.until("it is heard", heard, &match?({_entry, %{addresses: [_ | _]}}, &1))
+  end
+
+  defp connect(beam, peer), do: Beam.call(beam, Node, :connect, [peer.name])
+
+  for {failure, records} <- [{"doesn't exist", []}, {"gets a SERVFAIL", :servfail}] do
+    test "a long name that #{failure} waits for the VPN, and the probe says so", context do
+      zone = %{{"late.vpn.test", :a} => unquote(records)}
+      {server, one, other} = hear(context, "room9.vpn.test", "late.vpn.test", zone)
+      refute connect(one, other)
+
+      result = Beam.call(one, NativeGossip.Probe, :run, [other.name])
+      finding = Beam.call(one, NativeGossip.Probe, :finding, [result])
+      assert finding.code == :name_unresolved
+      assert finding.fix =~ ~r"VPN.*own name at its LAN address in /etc/hosts.*short names"
+
+      bring_up_vpn(context)
+      NameServer.put(server, %{{"late.vpn.test", :a} => [@vpn]})
+      assert connect(one, other)
+      assert dialled(one, other) == @vpn
+    end
+  end
+
+  test "a slow name is awaited, even without epmd and with Debian's line", context do
     bring_up_vpn(context)
-    add_tunnel(context.here)
-    only_listens = [connect: {:erlang, :is_atom, []}]
-    one = start(context.here, "room9.vpn.test", only_listens)
-    other = start(context.there, "room2.vpn.test", only_listens)
-    Await.until("it is heard", fn -> Lan.status(one).counters.accepted end, &(&1 > 2))
+    Filter.guard_port(context.there, 4369, "iifname != lo drop")
+    File.write!(context.hosts_file, "127.0.1.1 room9.vpn.test\n")
+    zone = %{{"slow.vpn.test", :a} => [@vpn], {"room9.vpn.test", :a} => [{100, 64, 0, 9}]}
+    {server, one, other} = hear(context, "room9.vpn.test", "slow.vpn.test", zone)
+    NameServer.delay(server, 600)
 
-    {:ok, @vpn} = Beam.call(one, :inet, :getaddr, [~c"room2.vpn.test", :inet])
-    :ok = Beam.call(one, :sys, :suspend, [:inet_gethost_native])
-    options = [heard_from: {10, 77, 0, 2}, step_timeout: 500]
-    result = Beam.call(one, NativeGossip.Probe, :run, [other.name, options])
-    assert Beam.call(one, NativeGossip.Probe, :finding, [result]).fix =~ "has a tunnel"
-
-    Beam.call(one, :timer, :apply_after, [1_000, :sys, :resume, [:inet_gethost_native]])
-    assert Beam.call(one, Node, :connect, [other.name])
+    assert connect(one, other)
     assert dialled(one, other) == @vpn
   end
 
-  @tag skip: Requirement.netns() || Requirement.tunnel()
-  test "it falls back if the name turns out not to exist, but not if its server fails", context do
-    add_tunnel(context.here)
-    zone = %{{"gone.vpn.test", :a} => :servfail}
-    {server, here} = NameServer.start(context.here, context.tmp_dir, zone)
-    NameServer.delay(server, 400)
-    only_listens = [connect: {:erlang, :is_atom, []}]
-    one = start(here, "100.64.0.9", only_listens)
-    other = start(context.there, "gone.vpn.test", only_listens)
-    Await.until("it is heard", fn -> Lan.status(one).counters.accepted end, &(&1 > 2))
-    refute Beam.call(one, Node, :connect, [other.name])
+  for {way, ours, hosts, delay} <- [
+        {"its address", "10.77.0.1", "", 0},
+        {"a slow DNS", "room9.lan.test", "", 600},
+        {"the DNS, despite Debian's line", "room9.lan.test", "127.0.1.1 room9.lan.test", 0},
+        {"another address in that subnet", "room9.other.test", "10.77.0.11 room9.other.test", 0}
+      ] do
+    test "a new host is dialled on the LAN if this node's name leads there by #{way}", context do
+      File.write!(context.hosts_file, unquote(hosts))
+      zone = %{{"room9.lan.test", :a} => [{10, 77, 0, 1}]}
+      {server, one, other} = hear(context, unquote(ours), "new.lan.test", zone)
+      NameServer.delay(server, unquote(delay))
 
-    NameServer.put(server, %{})
-    Await.until("it connects", fn -> Beam.call(one, Node, :connect, [other.name]) end, & &1)
+      assert connect(one, other)
+      assert dialled(one, other) == @lan
+    end
   end
 
-  test "a stale record gives way if this node is named on the heartbeats' network", context do
-    zone = %{{"stale.pods.test", :a} => [{10, 99, 0, 2}]}
-    {_server, here} = NameServer.start(context.here, context.tmp_dir, zone)
-    one = here |> Lan.beam(name: "z", args: Lan.resolve_flag()) |> Lan.child()
-    other = start(context.there, "stale.pods.test")
+  test "a stale record gives way if this node's name leads to the LAN", context do
+    File.write!(context.hosts_file, "127.0.1.1 room9.test\n")
+    zone = %{{"stale.test", :a} => [{10, 99, 0, 2}], {"room9.test", :a} => [{10, 77, 0, 1}]}
+    {_server, one, other} = hear(context, "room9.test", "stale.test", zone)
 
-    Mesh.await([one, other])
-    assert dialled(one, other) == {10, 77, 0, 2}
+    Await.until("it connects", fn -> connect(one, other) end, & &1)
+    assert dialled(one, other) == @lan
+  end
+
+  test "with the manual's line in the hosts file, long names need no name server", context do
+    line = Manual.block("docs/configuration.md", "/etc/hosts on kitchen")
+    File.write!(context.hosts_file, String.replace(line, "10.0.0.5", context.here.address))
+    zone = %{{"garage.example.com", :a} => :silent, {"kitchen.example.com", :a} => :silent}
+    {_server, one, other} = hear(context, "kitchen.example.com", "garage.example.com", zone)
+
+    assert connect(one, other)
+    assert dialled(one, other) == @lan
+  end
+
+  test "a name like kitchen.local counts as short, and this host may always be tried", context do
+    {_server, one, other} = hear(context, "room9.vpn.test", "room2.Local", %{})
+    beside = Lan.beam(%{context.here | address: "unknown.vpn.test"}, name: "beside")
+    await_heard(one, Lan.child(beside, @only_listens))
+
+    assert connect(one, other)
+    assert connect(one, beside)
+  end
+
+  test "the doctor outside a node judges by the name of the node beside it", context do
+    Filter.clear(context.here)
+    Mesh.await([start(context.here, "10.77.0.1"), start(context.there, "100.64.0.2")])
+
+    child = [cluster: "app", secret: "the secret of this test"]
+    assert Lan.doctor(Lan.beam(context.here, name: nil), child: child).findings == []
   end
 end

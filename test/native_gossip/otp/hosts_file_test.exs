@@ -28,6 +28,7 @@ defmodule NativeGossip.Otp.HostsFileTest do
     assert HostsFile.addresses("kitchen", :inet6, file) == [{0xFD00, 0, 0, 0, 0, 0, 0, 3}]
     assert HostsFile.addresses("kitchen.lan", :inet, file) == [{10, 0, 0, 1}]
     assert HostsFile.addresses(".*", :inet, file) == []
+    assert HostsFile.addresses("10.0.0.77", :inet, file) == [{10, 0, 0, 77}]
   end
 
   test "a missing file has no names", %{tmp_dir: folder} do

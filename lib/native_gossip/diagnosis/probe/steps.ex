@@ -5,7 +5,7 @@ defmodule NativeGossip.Diagnosis.Probe.Steps do
   # facts of the probe so far. A *walk* takes the steps in order, and stops at the first obstacle.
 
   alias NativeGossip.Diagnosis.Probe.{Dialling, Evidence, Handshake, PortLookup}
-  alias NativeGossip.Resolve.{Dialler, Vpn}
+  alias NativeGossip.Resolve.{Dialler, Lookup}
   alias NativeGossip.Topology.{Directory, Distribution}
   alias NativeGossip.Util.{Address, Deadline}
 
@@ -24,7 +24,7 @@ defmodule NativeGossip.Diagnosis.Probe.Steps do
         resolver: resolver(dialling)
     }
 
-    target = %Dialler{name: ~c"#{facts.name}", host: ~c"#{facts.host}", family: family}
+    target = %{name: ~c"#{facts.name}", host: ~c"#{facts.host}", family: family, ours: facts.ours}
 
     case place(dialling, target) do
       nil -> walk_by_name(node, dialling, facts, target)
@@ -62,14 +62,14 @@ defmodule NativeGossip.Diagnosis.Probe.Steps do
   ## A node that `resolve` has a place for
 
   defp walk_by_place(node, dialling, facts, target, place) do
-    case Dialler.candidates(target, place, facts.timeout_ms) do
+    case Lookup.candidates(target, place, Lookup.quick(target), facts.timeout_ms) do
       {{:ok, named}, candidates} ->
         walk_each(node, dialling, facts, Enum.uniq(candidates ++ [{named, :epmd}]))
 
-      {{:error, reason} = lookup, []} ->
-        if Vpn.awaits_name?(facts.host, target.family, lookup),
-          do: {:name_unresolved, %{facts | reason: reason, confined?: true}},
-          else: walk_without_candidates(node, dialling, facts, target, place)
+      {{:error, reason}, []} ->
+        if Lookup.proven(target, place) == [],
+          do: walk_without_candidates(node, dialling, facts, target, place),
+          else: {:name_unresolved, %{facts | reason: reason, confined?: true}}
 
       {_unresolved, candidates} ->
         walk_each(node, dialling, facts, candidates)

@@ -148,8 +148,9 @@ defmodule NativeGossip.Diagnosis.Rules.Advice do
     {:name_elsewhere, [confined?: true], @in_vpn},
     {:port_filtered, [confined?: true, resolve?: true], @in_vpn},
     {:name_unresolved, [confined?: true],
-     "Check the name server. This host has a tunnel, so no other address is tried while " <>
-       "{host} is slow to resolve"},
+     "Check the name server, and the VPN if {host} is in one. To connect without DNS, give " <>
+       "each host its own name at its LAN address in /etc/hosts, or use short names. " <>
+       other_names()},
     # The next two rows suggest how to do without epmd, so they require `port: nil`. If the probe
     # knows the node's port, epmd has either answered or wasn't asked.
     {@at_epmd, [resolver: :erl_epmd, port: nil, started_by: :mix], "#{@mix_flag}. #{@or_epmd}"},

@@ -11,7 +11,7 @@ defmodule NativeGossip.Output.Findings.Caveats do
     do: "If they include a secret, a label or a port, a rolling change splits a running cluster"
 
   @spec other_names() :: String.t()
-  def other_names, do: "A rolling change from short to long names splits a running cluster"
+  def other_names, do: "A rolling change between short and long names splits a running cluster"
 
   @spec in_rounds() :: String.t()
   def in_rounds,

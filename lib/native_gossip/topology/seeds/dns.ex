@@ -51,10 +51,22 @@ defmodule NativeGossip.Topology.Seeds.Dns do
   """
   @spec listed?(String.t(), Address.family(), timeout) :: boolean
   def listed?(name, family, timeout) do
-    types = [if(family == :inet, do: :a, else: :aaaa), :srv]
+    types = [address_type(family), :srv]
     searches = for type <- types, do: fn -> search(name, type) end
     match?({:ok, _records}, Deadline.first(searches, 0, timeout))
   end
+
+  @doc "The addresses that the name server has for a name, whatever the hosts file says."
+  @spec from_name_server(String.t(), Address.family()) :: [:inet.ip_address()]
+  def from_name_server(name, family) do
+    name
+    |> candidates()
+    |> Stream.map(&records(ask(&1, address_type(family), [])))
+    |> Enum.find([], &(&1 != []))
+  end
+
+  defp address_type(:inet), do: :a
+  defp address_type(:inet6), do: :aaaa
 
   # A timeout ends the search, so that a dead name server gets few queries.
   defp search(name, type) do
@@ -147,14 +159,7 @@ defmodule NativeGossip.Topology.Seeds.Dns do
   # too. So this function avoids it, and takes the same steps itself: first the hosts file, then
   # the DNS.
   defp of_target(target, family) do
-    type = if family == :inet, do: :a, else: :aaaa
-
-    with [] <- HostsFile.addresses(target, family) do
-      target
-      |> candidates()
-      |> Stream.map(&records(ask(&1, type, [])))
-      |> Enum.find([], &(&1 != []))
-    end
+    with [] <- HostsFile.addresses(target, family), do: from_name_server(target, family)
   end
 
   # Sends one query, without using a cache. After a SERVFAIL, the query moves on without a pause,
