@@ -3,11 +3,15 @@ defmodule NativeGossip.Repair.ExitWatch do
   # A VM only exits once its ports have passed all their data to the OS, and by then no process is
   # left to abort them. So this module gives such a socket a timeout, which the OS enforces.
   #
-  # A socket whose port is empty is left alone. It doesn't delay the exit, and the OS goes on
-  # delivering its data afterwards.
+  # | a socket | gets |
+  # |---|---|
+  # | whose port is empty | no timeout. It doesn't delay the exit, and the OS still delivers its data |
+  # | whose peer's host answers | as long as a running node would give that peer, but at least 8 s |
+  # | whose peer's host is dead, or whose connection has ended | 8 s |
 
   alias NativeGossip.Otp
   alias NativeGossip.Repair.{RetryCap, TcpInfo}
+  alias NativeGossip.Topology.Distribution
 
   # All times are in ms. Linux closes a socket with this `TCP_USER_TIMEOUT` once its peer has
   # taken no data for that long. Docker kills a VM after 10 s.
@@ -17,16 +21,23 @@ defmodule NativeGossip.Repair.ExitWatch do
   @poll 10
   @drain_polls 25
 
-  @doc "Keeps these sockets from holding up a VM that is about to exit."
-  @spec start([Otp.socket()]) :: :ok
-  def start(sockets) do
-    drain(sockets, @drain_polls)
-    seen = look(unlimited(sockets), &limit/1)
+  @doc """
+  Keeps the sockets of `open` and `ended` connections from holding up a VM that is about to exit.
+  `down_after` is the topology's option.
+  """
+  @spec start(open :: [Otp.socket()], ended :: [Otp.socket()], down_after :: pos_integer | nil) ::
+          :ok
+  def start(open, ended, down_after) do
+    limits = Enum.reject([Distribution.tick_time(), down_after, shutdown_time()], &is_nil/1)
+    patience = max(Enum.min(limits), @timeout)
+
+    drain(open ++ ended, @drain_polls)
+    watched = look(unlimited(open, &judge_open(&1, patience)) ++ unlimited(ended, &judge/1))
 
     # When an application stops, it kills the processes that have its group leader.
     outlive_kernel = fn ->
       Process.group_leader(self(), Process.whereis(:init))
-      watch(seen, &limit/1)
+      watch(watched)
     end
 
     _watcher = Process.spawn(outlive_kernel, priority: :high)
@@ -34,40 +45,42 @@ defmodule NativeGossip.Repair.ExitWatch do
   end
 
   @doc """
-  With the flag `-shutdown_time`, Erlang may kill the caller before it calls `start/1`. So this
+  With the flag `-shutdown_time`, Erlang may kill the caller before it calls `start/3`. So this
   watches the sockets meanwhile, with a timeout that is too long to cut an application off.
   """
   @spec cover_shutdown_time([Otp.socket()]) :: :ok
   def cover_shutdown_time(sockets) do
+    if ms = shutdown_time() do
+      watched = unlimited(sockets, fn _info -> max(ms, @timeout) end)
+      Process.spawn(fn -> watch(watched) end, [:link, priority: :high])
+    end
+
+    :ok
+  end
+
+  @doc "Limits the time for which the sockets of ended connections can hold up the VM's exit."
+  @spec limit([Otp.socket()]) :: :ok
+  def limit(ended) do
+    _watched = look(unlimited(ended, &judge/1))
+    :ok
+  end
+
+  defp shutdown_time do
     with {:ok, [[text] | _]} <- :init.get_argument(:shutdown_time),
          {ms, []} <- :string.to_integer(text) do
-      watch = fn -> watch(unlimited(sockets), &set_timeout(&1, max(ms, @timeout))) end
-      _watcher = Process.spawn(watch, [:link, priority: :high])
-      :ok
+      ms
     else
-      _no_limit -> :ok
+      _no_limit -> nil
     end
   end
 
-  @doc "Limits the time for which a socket can hold up the VM's exit with the data in its port."
-  @spec limit(Otp.socket()) :: :ok
-  def limit(socket) do
-    info = Otp.holds_data?(socket) && TcpInfo.read(socket)
+  # The peer may only be paused, or slow.
+  defp judge_open(info, patience),
+    do: if(TcpInfo.answering?(info) and info.sent_ms < patience, do: patience, else: judge(info))
 
-    # Linux only checks the timeout when it next tries to send. After a long stall, that may be a
-    # minute away, so such a socket is aborted instead.
-    cond do
-      !info -> :ok
-      TcpInfo.stalled?(info) -> Otp.abort(socket)
-      true -> set_timeout(socket, @timeout)
-    end
-  end
-
-  defp set_timeout(socket, ms) do
-    if TcpInfo.read(socket),
-      do: Otp.put_raw_option(socket, RetryCap.user_timeout(), ms),
-      else: :ok
-  end
+  # Linux only checks the timeout when it next tries to send. After a long stall, that may be a
+  # minute away, so such a socket is aborted instead.
+  defp judge(info), do: if(TcpInfo.stalled?(info), do: :abort, else: @timeout)
 
   defp drain(sockets, polls) do
     full = sockets |> Enum.filter(&Otp.holds_data?/1) |> Otp.only_open()
@@ -80,32 +93,43 @@ defmodule NativeGossip.Repair.ExitWatch do
     :ok
   end
 
-  defp unlimited(sockets), do: Map.new(sockets, &{&1, false})
+  # A watched socket has the function that judges it, and its limit so far. To Linux, 0 is none.
+  defp unlimited(sockets, judge), do: for(socket <- sockets, do: {socket, judge, 0})
 
-  # `seen` says for each socket whether its port held data at the last look.
-  defp look(seen, limit) do
-    Map.new(seen, fn {socket, held?} ->
-      holds? = Otp.holds_data?(socket)
-      if holds? and not held?, do: limit.(socket)
-      if held? and not holds?, do: set_timeout(socket, 0)
-      {socket, holds?}
-    end)
+  # A host may die or come back at any time, so each look judges again. Sockets that have closed
+  # are dropped.
+  defp look(watched) do
+    for {socket, judge, before} <- watched, limit = limit_now(socket, judge) do
+      if limit != before, do: enforce(socket, limit)
+      {socket, judge, limit}
+    end
   end
+
+  defp limit_now(socket, judge) do
+    cond do
+      not Otp.holds_data?(socket) -> 0
+      info = TcpInfo.read(socket) -> judge.(info)
+      true -> nil
+    end
+  end
+
+  defp enforce(socket, :abort), do: Otp.abort(socket)
+  defp enforce(socket, ms), do: Otp.put_raw_option(socket, RetryCap.user_timeout(), ms)
 
   # A port can fill for as long as its connection is up. The VM may exit just after that has
   # ended, so a :nodedown cuts the pause short.
-  defp watch(seen, limit) do
+  defp watch(watched) do
     _ = :net_kernel.monitor_nodes(true, node_type: :all)
-    poll(seen, limit)
+    poll(watched)
   end
 
-  defp poll(seen, limit) do
+  defp poll(watched) do
     receive do
       _change -> :ok
     after
       @poll -> :ok
     end
 
-    seen |> look(limit) |> poll(limit)
+    watched |> look() |> poll()
   end
 end

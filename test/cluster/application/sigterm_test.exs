@@ -1,10 +1,12 @@
 defmodule NativeGossip.Cluster.Application.SigtermTest do
   @moduledoc """
-  A node that gets SIGTERM stops, and works until it has. Erlang's ticks never time out here.
+  A node that gets SIGTERM stops, and works until it has. Erlang's ticks never time out here,
+  unless a test shortens them.
   """
   use ExUnit.CaseTemplate
 
-  alias NativeGossip.Dev.{Beam, Inside, Lan, Mesh, Tls}
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, OsProcess, Tls}
+  alias NativeGossip.Test.LastWords
 
   using do
     quote do
@@ -17,7 +19,8 @@ defmodule NativeGossip.Cluster.Application.SigtermTest do
     end
   end
 
-  def child, do: {NativeGossip, cluster: "app", secret: "the secret of this test"}
+  def child(options \\ []),
+    do: {NativeGossip, [cluster: "app", secret: "the secret of this test"] ++ options}
 
   # Starts a node on each host, with these children on the first one, and waits for their mesh.
   def start(hosts, carrier, folder, children \\ [child()]) do
@@ -30,6 +33,31 @@ defmodule NativeGossip.Cluster.Application.SigtermTest do
     Mesh.await(beams)
     beams
   end
+
+  # Only a node that stops reads the setting again, so no connection ends before that.
+  def shorten_tick(beam), do: Beam.call(beam, Application, :put_env, [:kernel, :net_ticktime, 9])
+
+  # Holds a node with this child at the end of its stop, so that a test can look at its sockets.
+  def hold_stopping(hosts, child, args) do
+    [one, peer] = beams = for host <- hosts, do: Lan.room(host, args: args)
+    Beam.prepare_topology(one)
+
+    # The first of these stops last.
+    holder = LastWords.child_spec({Process, :sleep, [:infinity]})
+    {:ok, last} = Beam.call(one, Supervisor, :start_child, [:kernel_safe_sup, holder])
+    {:ok, _pid} = Beam.call(one, Supervisor, :start_child, [:kernel_safe_sup, child])
+    Lan.child(peer)
+    Mesh.await(beams)
+
+    OsProcess.terminate(one.os_pid)
+    on_exit(fn -> OsProcess.kill(one.os_pid) end)
+    doing = fn -> Beam.call(one, Process, :info, [last, :current_function]) end
+    Await.until("ours has stopped", doing, &(&1 == {:current_function, {Process, :sleep, 1}}))
+    beams
+  end
+
+  def await_timeout(beam, peer, ms),
+    do: Await.until("the timeout is #{ms} ms", fn -> timeout_ms(beam, peer) end, &(&1 == ms))
 
   # The TCP_USER_TIMEOUT of a node's connection to a peer.
   def timeout_ms(beam, peer) do
@@ -61,6 +89,7 @@ for carrier <- [:tcp, :tls] do
 
       for peer <- [frozen, dead], do: Load.flood(one, peer)
       Load.await_stuck(one, 2)
+      shorten_tick(one)
       Load.await_stop(one)
     end
   end
@@ -89,31 +118,36 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     Await.until("it has arrived", arrived, &(&1 == {:message_queue_len, 1}))
   end
 
-  test "a child under :kernel_safe_sup stops, and only a full port has a timeout",
-       context do
-    [one, peer] = beams = Enum.map(1..2, &Lan.room(Lan.host(context.network, &1)))
-    Beam.prepare_topology(one)
-
-    # The first of these stops last, and holds the VM so that the test can look at it.
-    holder = LastWords.child_spec({Process, :sleep, [:infinity]})
-    {:ok, last} = Beam.call(one, Supervisor, :start_child, [:kernel_safe_sup, holder])
-    {:ok, _pid} = Beam.call(one, Supervisor, :start_child, [:kernel_safe_sup, child()])
-    Lan.child(peer)
-    Mesh.await(beams)
-
-    OsProcess.terminate(one.os_pid)
-    on_exit(fn -> OsProcess.kill(one.os_pid) end)
-    doing = fn -> Beam.call(one, Process, :info, [last, :current_function]) end
-    Await.until("ours has stopped", doing, &(&1 == {:current_function, {Process, :sleep, 1}}))
+  test "under :kernel_safe_sup, a paused peer gets the tick time, and a dead host 8 s", context do
+    [_here, there] = hosts = Enum.map(1..2, &Lan.host(context.network, &1))
+    [one, peer] = hold_stopping(hosts, child(), ~w(-kernel net_ticktime 3600))
     assert timeout_ms(one, peer) == 0
 
     OsProcess.freeze(peer.os_pid)
     on_exit(fn -> OsProcess.kill(peer.os_pid) end)
     Load.flood(one, peer)
-    Await.until("it has a timeout", fn -> timeout_ms(one, peer) end, &(&1 == 8_000))
+    await_timeout(one, peer, 3_600_000)
 
     OsProcess.signal(peer.os_pid, "CONT")
-    Await.until("it has none again", fn -> timeout_ms(one, peer) end, &(&1 == 0))
+    await_timeout(one, peer, 0)
+
+    Network.split(context.network, [there])
+    Load.flood(one, peer)
+    await_timeout(one, peer, 8_000)
+  end
+
+  for {setting, options, args} <- [
+        {"down_after", [down_after: 40_000], []},
+        {"-shutdown_time", [], ~w(-shutdown_time 40000)}
+      ] do
+    test "#{setting} shortens the wait for a paused peer", context do
+      hosts = Enum.map(1..2, &Lan.host(context.network, &1))
+      [one, peer] = hold_stopping(hosts, child(unquote(options)), unquote(args))
+      OsProcess.freeze(peer.os_pid)
+      on_exit(fn -> OsProcess.kill(peer.os_pid) end)
+      Load.flood(one, peer)
+      assert await_timeout(one, peer, 40_000)
+    end
   end
 
   test "stopping only a topology gives no timeout to a healthy connection", context do
@@ -170,6 +204,7 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Draining do
     [old, staying] = beams = start(hosts, :tcp, context.tmp_dir, [@draining, child()])
     Global.await_sync(beams)
     :yes = Global.register(old, :singleton)
+    shorten_tick(old)
     drain(old)
     topologies = fn -> Beam.call(old, NativeGossip, :topologies, []) end
     Await.until("its child has stopped", topologies, &(&1 == []))
