@@ -19,9 +19,10 @@ defmodule NativeGossip.Diagnosis.Causes do
       node connects
     * `:ending`: the reason of the last :nodedown
     * `:global`: true if `global` logged that it disconnected the node
+    * `:unreached`: true if `global` logged that it failed to connect to the node
     * `:unreachable`, `:unstable`: the result of the last probe for that problem
   """
-  @type kind :: :attempt | :ending | :global | :unreachable | :unstable
+  @type kind :: :attempt | :ending | :global | :unreached | :unreachable | :unstable
 
   @typedoc """
   What Erlang said about a failed attempt to connect. `said` is its reason, and `proven` is the
@@ -52,6 +53,16 @@ defmodule NativeGossip.Diagnosis.Causes do
     if Clock.now() - at <= max_age_ms, do: fact
   rescue
     ArgumentError -> nil
+  end
+
+  @doc "The nodes that have a fact of this kind, which is at most `max_age_ms` old."
+  @spec nodes(kind, max_age_ms :: integer) :: [String.t()]
+  def nodes(kind, max_age_ms) do
+    for [node] <- :ets.match(__MODULE__, {{:"$1", kind}, :_}),
+        get(node, kind, max_age_ms),
+        do: node
+  rescue
+    ArgumentError -> []
   end
 
   @spec last_attempt(node | String.t(), max_age_ms :: integer) :: attempt

@@ -3,7 +3,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   # Implements `NativeGossip.check!/2`. It only reads the state of this node.
 
   alias NativeGossip.{Native, Otp, Probe}
-  alias NativeGossip.Diagnosis.{Causes, HeldStart, Snapshot, Thresholds}
+  alias NativeGossip.Diagnosis.{Causes, HeldStart, Snapshot, Thresholds, Witness}
   alias NativeGossip.Diagnosis.Rules.StatusRules
   alias NativeGossip.Options.{Arguments, Redacted}
   alias NativeGossip.Output.Words
@@ -16,6 +16,9 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
 
   # In ms. The application controller doesn't answer while it stops an application.
   @controller_timeout 1_000
+
+  # In ms. While a node is being cut off, `global` fails to reach its peer more often than this.
+  @failure_ms 30_000
 
   @spec run!(application :: atom, keyword) :: :ok
   def run!(application, options) when is_atom(application) do
@@ -72,8 +75,9 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
     active = for {:ok, %{status: %{draining: false}} = snapshot} <- snapshots, do: snapshot
 
     with :ok <- check_started(application, best),
-         :ok <- Enum.find_value(active, :ok, &(missing_secret(&1) || missing_peers(&1))) do
-      check_joined(best)
+         :ok <- Enum.find_value(active, :ok, &(missing_secret(&1) || missing_peers(&1))),
+         :ok <- check_joined(best) do
+      check_introduced(best)
     end
   end
 
@@ -161,6 +165,20 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
     else
       problem = "topology #{inspect(status.topology)} isn't connected to a peer that it hears"
       {:error, join([problem | causes(status)])}
+    end
+  end
+
+  # A missing node isn't heard if a firewall drops its heartbeats too, or with one common seed.
+  # But the other nodes introduce it to `global`.
+  defp check_introduced({:ok, %{status: status}}) do
+    case Witness.unreached(@failure_ms) do
+      [] ->
+        :ok
+
+      names ->
+        others = Words.list(names, &Words.node_name/1)
+        problem = "the cluster has #{others}, but this node isn't connected there"
+        {:error, join([problem | causes(status)])}
     end
   end
 

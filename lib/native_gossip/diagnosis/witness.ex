@@ -44,6 +44,26 @@ defmodule NativeGossip.Diagnosis.Witness do
     end
   end
 
+  @doc """
+  The nodes that aren't connected although `global` wants them to be: it is dialling them, or its
+  dial has failed within `max_age_ms`, at either end. A node that has gone away doesn't count.
+  """
+  @spec unreached(max_age_ms :: integer) :: [String.t()]
+  def unreached(max_age_ms) do
+    {of_us, of_others} =
+      Otp.Global.losses()
+      |> Enum.filter(&(&1.age_ms <= max_age_ms))
+      |> Enum.split_with(&(&1.lost == node()))
+
+    # After a failed dial, `global` forgets the node until a peer introduces it again.
+    failed = Causes.nodes(:unreached, max_age_ms) ++ for(loss <- of_us, do: "#{loss.reporter}")
+    gone = for loss <- of_others, do: "#{loss.lost}"
+    failed = Enum.reject(failed, &(&1 in gone or Causes.get(&1, :ending)))
+
+    wanted = Enum.map(Otp.Global.expected(), &to_string/1) ++ failed
+    Enum.uniq(wanted) -- Enum.map(Node.list(:connected), &to_string/1)
+  end
+
   ## Connections that begin and end
 
   @impl GenServer
@@ -191,6 +211,7 @@ defmodule NativeGossip.Diagnosis.Witness do
       :cookie -> Causes.put(other_node, :attempt, @cookie)
       :missing_flags -> Causes.put(other_node, :attempt, {:old_release, nil})
       :partition -> Causes.put(other_node, :global, true)
+      :unreached -> Causes.put(other_node, :unreached, true)
       nil -> :ok
     end
   rescue

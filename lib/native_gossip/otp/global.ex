@@ -54,8 +54,12 @@ defmodule NativeGossip.Otp.Global do
   other connections. Returns false if `global` is blocked or far behind.
   """
   @spec expects?(node) :: boolean
-  def expects?(node) do
-    or_else(false, fn ->
+  def expects?(node), do: node in expected()
+
+  @doc "All nodes for which `expects?/1` is true."
+  @spec expected() :: [node]
+  def expected do
+    or_else([], fn ->
       request = :gen_server.send_request(@server, :get_known)
 
       # On an overloaded node, a dial must not wait until `global` is scheduled. Asking for a
@@ -63,11 +67,14 @@ defmodule NativeGossip.Otp.Global do
       _status = Process.info(Process.whereis(@server), :status)
 
       {:reply, known} = :gen_server.receive_response(request, @timeout)
-      node in known
+      known
     end)
   end
 
-  @doc "Each recent report to `global` that one node has lost another."
+  @doc """
+  Each recent report to `global` that one node has lost another, or has failed to reach it. This
+  node's own reports aren't among them.
+  """
   @spec losses() :: [%{reporter: node, lost: node, age_ms: integer}]
   def losses do
     or_else([], fn ->

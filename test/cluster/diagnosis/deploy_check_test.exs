@@ -4,6 +4,7 @@ defmodule NativeGossip.Cluster.Diagnosis.DeployCheckTest do
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh}
   alias NativeGossip.Dev.Network.Filter
+  alias NativeGossip.Test.Global
 
   @no_cuts ~w(-kernel prevent_overlapping_partitions false)
 
@@ -18,23 +19,75 @@ defmodule NativeGossip.Cluster.Diagnosis.DeployCheckTest do
     Await.until("it hears all", peers, &(length(&1) == count))
   end
 
-  # The first node reaches the second, but not the third.
+  # The first node reaches the second. Neither reaches the third, which they hear.
   defp start_blocked(network, args, options) do
-    [here, _second, blocked] = hosts = Enum.map(1..3, &Lan.host(network, &1))
-    Filter.block_tcp(here, blocked)
+    [_here, _second, blocked] = hosts = Enum.map(1..3, &Lan.host(network, &1))
+    Filter.reject_tcp(blocked)
     [one, two, _] = beams = for host <- hosts, do: Lan.child(Lan.beam(host, args: args), options)
     Await.until("it has a peer", fn -> Beam.connected(one) end, &(&1 == [two.name]))
     await_heard(one, 2)
-    {here, beams}
+    {blocked, beams}
   end
 
   test "it fails while a peer is heard but not connected, and names it", %{network: network} do
-    {here, [one, _two, blocked] = beams} = start_blocked(network, @no_cuts, [])
+    {host, [one, _two, blocked] = beams} = start_blocked(network, @no_cuts, [])
     assert check(one) =~ "hears #{inspect(blocked.name)}, but isn't connected"
 
-    Filter.clear(here)
+    Filter.clear(host)
     Mesh.await(beams)
     Await.until("it passes", fn -> check(one) end, &(&1 == :ok))
+  end
+
+  # The last node and the second neither hear nor reach each other.
+  defp start_unheard(network, args) do
+    [_first, second, last] = hosts = Enum.map(1..3, &Lan.host(network, &1))
+    Filter.block_tcp(last, second)
+    Filter.drop_udp_of(last, second, 45_892)
+    Filter.drop_udp_of(second, last, 45_892)
+    [one, two, new] = beams = Enum.map(hosts, &Lan.beam(&1, args: args))
+    Global.await_sync(Enum.map([one, two], &Lan.child(&1, heartbeat_interval: 200)))
+    Lan.child(new, heartbeat_interval: 200)
+    {last, beams}
+  end
+
+  defp expected(beam), do: Beam.call(beam, GenServer, :call, [:global_name_server, :get_known])
+
+  test "it fails while `global` dials a node that isn't heard, and names it", context do
+    {host, [_one, two, new] = beams} =
+      start_unheard(context.network, ~w(-kernel net_setuptime 120))
+
+    Await.until("it is introduced", fn -> expected(new) end, &(two.name in &1))
+    assert check(new) =~ "has #{inspect(two.name)}, but this node isn't connected"
+
+    Filter.clear(host)
+    Mesh.await(beams)
+    Await.until("it passes", fn -> check(new) end, &(&1 == :ok))
+  end
+
+  test "it still fails after that dial has failed", %{network: network} do
+    args = ~w(-kernel net_setuptime 3) ++ @no_cuts
+    {_host, [_one, two, new]} = start_unheard(network, args)
+    Await.until("it has failed", fn -> inspect(Beam.logs(new)) end, &(&1 =~ "failed to connect"))
+    Await.until("it is forgotten", fn -> expected(new) end, &(two.name not in &1))
+    assert check(new) =~ "has #{inspect(two.name)}, but this node isn't connected"
+  end
+
+  test "it passes after a crash, and once a console that it couldn't reach has left", context do
+    [here, there] = Enum.map(1..2, &Lan.host(context.network, &1))
+    [one, two, crashing] = beams = [Lan.beam(here), Lan.beam(there), Lan.beam(there, name: "c")]
+    Global.await_sync(Enum.map(beams, &Lan.child/1))
+    Beam.crash(crashing)
+    Await.until("it passes", fn -> check(one) end, &(&1 == :ok), within: 20_000)
+
+    # The console's own dial hangs, so `global` cuts no connection before it has left.
+    third = Lan.host(context.network, 3)
+    Filter.block_tcp(third, here)
+    console = Lan.beam(third)
+    Global.connect(console, two)
+    Await.until("it is introduced", fn -> expected(one) end, &(console.name in &1))
+    Beam.crash(console)
+    Await.until("it has failed", fn -> inspect(Beam.logs(one)) end, &(&1 =~ "failed to connect"))
+    Await.until("it passes", fn -> check(one) end, &(&1 == :ok), within: 20_000)
   end
 
   for {setting, args, options} <- [
@@ -42,7 +95,7 @@ defmodule NativeGossip.Cluster.Diagnosis.DeployCheckTest do
         {"a custom connect", @no_cuts, [connect: {NativeGossip.Test.Topology, :dial, []}]}
       ] do
     test "with #{setting}, one peer is enough", %{network: network} do
-      {_here, [one | _]} = start_blocked(network, unquote(args), unquote(Macro.escape(options)))
+      {_host, [one | _]} = start_blocked(network, unquote(args), unquote(Macro.escape(options)))
       Await.until("it passes", fn -> check(one) end, &(&1 == :ok))
     end
   end
