@@ -21,9 +21,9 @@ defmodule Mix.Tasks.NativeGossip.Doctor do
   | `--answer` | answer such tests for a minute |
   | `--json` | print JSON instead of text |
 
-  Exits with status 1 if there are findings. With seeds, it exits with 2 if it hears no other
-  host, because only a node can test such a cluster. In a release, call
-  `NativeGossip.Doctor.run/1` instead.
+  Exits with status 1 if there are findings. With seeds or `broadcast_fallback`, which the child
+  has, it exits with 2 if it hears no other host, because only a node can test such a cluster. In
+  a release, call `NativeGossip.Doctor.run/1` instead.
   """
   use Mix.Task
 

@@ -6,8 +6,8 @@ defmodule NativeGossip.Doctor.Report do
       `NativeGossip.Finding`.
     * `notes`: findings about the configuration, consoles, tunnels and other clusters on the
       network. They don't make the report fail, except for `alone`. That note means that the
-      cluster wasn't tested: it uses seeds, and the doctor ran outside a node and heard no other
-      host.
+      cluster wasn't tested: it uses seeds or `broadcast_fallback`, and the doctor ran outside a
+      node and heard no other host.
     * `facts`: what the doctor observed, for debugging. The keys may change.
   """
 

@@ -76,7 +76,10 @@ defmodule NativeGossip.Doctor.Text do
   defp node_note(_facts), do: []
 
   defp verdict(:untested, _findings, _facts) do
-    advice = " Run NativeGossip.Doctor.run() on a node, which can hear the seeds."
+    advice =
+      " Run NativeGossip.Doctor.run() on a node, which also hears seeds and the broadcast " <>
+        "fallback."
+
     [:yellow, "The cluster was not tested, because no other host was heard.", :reset, advice]
   end
 

@@ -6,6 +6,7 @@ defmodule NativeGossip.Cluster.Diagnosis.MixTasksTest do
   use NativeGossip.Test.LanCase
 
   alias NativeGossip.Dev.{Lan, Mesh}
+  alias NativeGossip.Dev.Network.Filter
   alias NativeGossip.Test.Build
 
   @moduletag :tmp_dir
@@ -36,6 +37,13 @@ defmodule NativeGossip.Cluster.Diagnosis.MixTasksTest do
     # This project has a topology in its config, and this VM has none.
     unknowing = Lan.doctor(Lan.beam(context.host, name: nil))
     assert "#{unknowing}" =~ ~r/1 finding:\n- \[config_unknown\].*--child/
+  end
+
+  test "the doctor leaves the cluster untested where only the fallback arrives", context do
+    Filter.drop_multicast(context.host)
+    child = ~S|cluster: "app", secret: System.get_env("GOSSIP_SECRET")|
+    assert {printed, 2} = mix(context, ~w(native_gossip.doctor --seconds 1 --child) ++ [child])
+    assert printed =~ ~r/\[alone\].*Check that another node runs.*was not tested/s
   end
 
   test "the map finds a node by its host's address, and says so if given its name", context do

@@ -79,6 +79,19 @@ defmodule NativeGossip.Doctor.FindingsTest do
     assert examine([nodes: [%{@local_peer | address: {192, 0, 2, 7}}]], status) == {[], []}
   end
 
+  test "outside a node, silence doesn't fail a cluster that may meet by the fallback" do
+    options = %{warn_interfaces: false, fallback?: true}
+    outside = &examine([options: options] ++ &1, %{@status | node: nil})
+
+    assert {[], [%{code: :alone, fix: "Check that another node runs" <> _}]} = outside.([])
+
+    assert {[], [%{code: :no_echo}, %{code: :alone}]} =
+             outside.(interfaces: [%{@eth0 | echo: :unheard}])
+
+    assert outside.(nodes: [%{@local_peer | address: {192, 0, 2, 7}}]) == {[], []}
+    assert codes(options: options, nodes: []) == {[:alone], []}
+  end
+
   test "inside a node, the status shows a lone host's blocked interfaces" do
     status = %{@status | memberships: [Map.put(@eth0, :faults, [%{fault: :no_echo}])]}
     changes = [interfaces: [%{@eth0 | echo: :untested}], nodes: []]
