@@ -98,11 +98,15 @@ defmodule NativeGossip.FindingTest do
     end
   end
 
-  test "a peer on this host whose name leads nowhere gets the advice to use localhost" do
-    for code <- [:name_unresolved, :name_elsewhere] do
+  test "a peer on this host that can't be reached by its name gets the advice to use localhost" do
+    for code <- ~w(name_unresolved name_elsewhere host_unreachable epmd_refused epmd_filtered
+                   port_refused port_filtered)a do
       fix = &Probe.finding(result(code, heard_from: &1), %Setup{name_kind: :short}).fix
       assert fix.({127, 0, 0, 1}) =~ "--sname a@localhost"
       refute fix.({192, 0, 2, 7}) =~ "localhost"
+
+      named_so = %{result(code, heard_from: {127, 0, 0, 1}) | node: :b@localhost}
+      refute Probe.finding(named_so, %Setup{name_kind: :short}).fix =~ "a@localhost"
     end
   end
 

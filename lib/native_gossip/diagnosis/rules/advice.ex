@@ -117,6 +117,27 @@ defmodule NativeGossip.Diagnosis.Rules.Advice do
        "name needs a line of its own"}
   ]
 
+  @blocked_here [:name_elsewhere, :host_unreachable, :epmd_filtered, :port_filtered]
+
+  # With `resolve`, these rather mean that a port forwarder makes another host look like this one.
+  @refused_here [:name_unresolved, :epmd_refused, :port_refused]
+  @unresolving [resolver: {:not, NativeGossip.Epmd}]
+
+  @on_this_host [same_host?: true, loopback_peer?: false]
+  @if_all_here "It runs on this host. If all nodes do, name them as in"
+  @else_unblock "Otherwise check that {host} leads to this host, and that no firewall or VPN " <>
+                  "blocks that address"
+
+  @long_here "#{@if_all_here} --name a@127.0.0.1. #{@else_unblock}"
+  @short_here "#{@if_all_here} --sname a@localhost. #{@else_unblock}"
+
+  @one_host [
+    {@blocked_here, @on_this_host ++ [name_kind: :long], @long_here},
+    {@blocked_here, @on_this_host, @short_here},
+    {@refused_here, @on_this_host ++ @unresolving ++ [name_kind: :long], @long_here},
+    {@refused_here, @on_this_host ++ @unresolving, @short_here}
+  ]
+
   @connection [
     {@of_cookies, [flags_cancel?: true, started_by: :release],
      "Two -setcookie flags cancel each other, so remove the one in vm.args, and set " <>
@@ -173,12 +194,6 @@ defmodule NativeGossip.Diagnosis.Rules.Advice do
     {:name_unresolved, [resolver: NativeGossip.Epmd, heard?: true],
      "Its heartbeats don't prove an address, as behind NAT. " <>
        "Give {host} its address in the DNS, or #{@by_address}. #{other_names()}"},
-    {@of_names, [same_host?: true, name_kind: :long],
-     "It runs on this host. If all nodes do, name them as in --name a@127.0.0.1. " <>
-       "Otherwise make {host} resolve to this host's address"},
-    {@of_names, [same_host?: true],
-     "It runs on this host. If all nodes do, name them as in --sname a@localhost. " <>
-       "Otherwise make {host} resolve to this host's address"},
     {@of_names, [resolve?: true], "Give {host} its right address in the DNS or in /etc/hosts"},
     {@of_names, [secret?: true],
      "Set resolve: true on all nodes, or give {host} its right address in the DNS or in " <>
@@ -306,7 +321,7 @@ defmodule NativeGossip.Diagnosis.Rules.Advice do
        ~S|as in seeds: ["10.0.0.6"]. A DNS name stands for all its addresses|}
   ]
 
-  @rows Enum.concat([@errors, @host, @packets, @connection, @network, @config]) ++
+  @rows Enum.concat([@errors, @host, @packets, @one_host, @connection, @network, @config]) ++
           for({conditions, advice} <- @unknown_options, do: {:unknown_option, conditions, advice})
 
   # Faults from Rust identify their error by its number, which depends on the OS, whereas those
