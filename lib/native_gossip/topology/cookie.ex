@@ -18,11 +18,20 @@ defmodule NativeGossip.Topology.Cookie do
     guards?(entry) and generated?(cookie_for(node)) and not this_host?(NodeName.host(node))
   end
 
-  @doc "Whether the node is heard, but only by topologies that must not dial it."
+  @doc """
+  Whether the node is heard, but only by topologies that must not dial it. That is harmless, and
+  so false, if the node has connected from this host.
+  """
   @spec withheld_by_all?(node | String.t()) :: boolean
   def withheld_by_all?(node) do
     hearing = Enum.filter(Directory.all(), &Native.place(&1.native, "#{node}"))
-    hearing != [] and Enum.all?(hearing, &withheld?(&1, node))
+    hearing != [] and Enum.all?(hearing, &withheld?(&1, node)) and not connected_here?(node)
+  end
+
+  defp connected_here?(name) do
+    node = NodeName.existing_atom(name)
+    address = node in Node.list(:connected) && Distribution.remote_address(node)
+    is_tuple(address) and Address.local?(address)
   end
 
   @doc """

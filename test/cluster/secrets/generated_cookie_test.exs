@@ -37,7 +37,7 @@ defmodule NativeGossip.Cluster.Secrets.GeneratedCookieTest do
     listen(stranger)
 
     finding = await_finding(one, :cookie_generated)
-    assert finding.fix =~ ~r/--cookie.*seal: false/
+    assert finding.fix =~ ~r/seal: false.*--cookie/
     assert Lan.await_lines(one, :warning) == ["#{finding}"]
     assert Enum.map(Lan.doctor(one).findings, & &1.code) == [:cookie_generated]
     assert Beam.call(one, NativeGossip.Probe, :run, [stranger.name]).cause == :cookie_generated
@@ -59,6 +59,18 @@ defmodule NativeGossip.Cluster.Secrets.GeneratedCookieTest do
     finding = await_finding(one, :cookie_generated)
     assert Lan.await_lines(one, :warning) == ["#{finding}"]
     Mesh.await(beams)
+  end
+
+  test "a peer that has dialled from this host gets none, whatever its name", context do
+    one = beam(context, context.here)
+    other = beam(context, %{context.here | address: "unknown.local"}, name: "b")
+    true = Beam.call(other, Node, :connect, [one.name])
+    Lan.join(one, [])
+    listen(other)
+
+    Await.until("it is a peer", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
+    assert {Lan.warnings(one), Lan.lines(one, :warning)} == {[], []}
+    refute :cookie_generated in Enum.map(Lan.doctor(one).findings, & &1.code)
   end
 
   test "nodes on one machine connect under any of its names, without a warning", context do

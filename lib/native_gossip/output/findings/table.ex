@@ -127,10 +127,10 @@ defmodule NativeGossip.Output.Findings.Table do
      "Node names look like app@10.0.0.5 or app@host"},
     {:own_name, :warning, [], "it has the same name as this node", "Rename one of them"},
     {:cookie_generated, :warning, [],
-     "this node doesn't dial {node} on another host, which could crack the cookie that Erlang " <>
-       "has generated",
-     "If it belongs to this cluster, pass the cluster's cookie with --cookie, or add a " <>
-       "secret, with seal: false first. #{in_rounds()}"},
+     "this node doesn't dial {node}, because that name may lead to a host that could crack " <>
+       "the cookie that Erlang has generated",
+     "If it belongs to this cluster, add a secret, with seal: false first, or pass a cookie " <>
+       "of your own with --cookie. #{in_rounds()}"},
     {:name_form, :warning, [], "this node uses {domain}, and {host} isn't such a name",
      @same_kind},
     {:not_allowed_here, :warning, [], "it isn't on this node's :net_kernel.allow/1 list",

@@ -362,7 +362,7 @@ defmodule NativeGossip.Topology.Events.EventTable do
       telemetry: [:cookie, :generated],
       level: :warning,
       meaning:
-        "a peer on another host isn't dialled, because there is no secret, and Erlang " <>
+        "a peer that may be remote isn't dialled, because there is no secret, and Erlang " <>
           "generated the cookie",
       thinned: @less_often,
       fields: @dialled
