@@ -139,10 +139,11 @@ defmodule NativeGossip.Peer do
   def table(peers) when length(peers) <= @max_rows,
     do: [@titles | Enum.map(peers, &row/1)] |> columns() |> Enum.join("\n")
 
-  def table(other) do
-    got = Size.excess(other, @max_rows) || Redacted.show(other)
-    raise ArgumentError, "expected a list of peers, got: #{got}"
-  end
+  def table(peers) when length(peers) > @max_rows, do: refuse!(Size.too_many(peers, @max_rows))
+  def table(other), do: refuse!(Redacted.show(other))
+
+  @spec refuse!(got :: String.t()) :: no_return
+  defp refuse!(got), do: raise(ArgumentError, "expected a list of peers, got: #{got}")
 
   defp row(peer) do
     [

@@ -11,6 +11,9 @@ defmodule NativeGossip.Options.Redacted do
 
   alias NativeGossip.Options.Size
 
+  # This much of a wrong value is enough to recognise it.
+  @shown_length 300
+
   @derive {Inspect, only: [:module]}
   @enforce_keys [:module, :options]
   defstruct @enforce_keys
@@ -44,6 +47,9 @@ defmodule NativeGossip.Options.Redacted do
   @spec show(term) :: String.t()
   def show(value) do
     text = Size.excess(value) || inspect(value)
-    if text =~ ~r/secret|cookie|password/i, do: placeholder(), else: text
+    if text =~ ~r/secret|cookie|password/i, do: placeholder(), else: shorten(text)
   end
+
+  defp shorten(text) when byte_size(text) <= @shown_length, do: text
+  defp shorten(text), do: String.slice(text, 0, @shown_length) <> "..."
 end

@@ -54,16 +54,15 @@ defmodule NativeGossip.Options.Type do
   it is cleaned, and any value before it is parsed.
   """
   @spec excess(t, given :: term) :: String.t() | nil
-  def excess({:some_of, _atoms}, given), do: Size.excess(given, @max_words)
+  def excess({:some_of, atoms}, given), do: excess({:list, {:one_of, atoms}, @max_words}, given)
 
-  def excess({:list, type, max}, given) do
-    cond do
-      charlist?(given) -> Size.excess(given)
-      excess = Size.excess(given, max) -> excess
-      type == :secret -> Enum.find_value(entries(given), &long_secret/1)
-      true -> Size.excess(Enum.flat_map(entries(given), &parts/1), max)
-    end
+  def excess({:list, :secret, max}, given) do
+    Size.excess(given) || Size.too_many(entries(given), max) ||
+      Enum.find_value(entries(given), &long_secret/1)
   end
+
+  def excess({:list, _type, max}, given),
+    do: Size.excess(given) || Size.too_many(filled_parts(given), max)
 
   def excess(_type, given), do: Size.excess(given)
 
@@ -117,7 +116,7 @@ defmodule NativeGossip.Options.Type do
 
   defp clean_each(type, given) do
     if is_binary(given) or list?(given) do
-      for entry <- entries(given), part <- parts(entry), not blank?(part), do: clean(type, part)
+      Enum.map(filled_parts(given), &clean(type, &1))
     else
       given
     end
@@ -131,6 +130,9 @@ defmodule NativeGossip.Options.Type do
       shorter -> strip(shorter)
     end
   end
+
+  defp filled_parts(given),
+    do: for(entry <- entries(given), part <- parts(entry), not blank?(part), do: part)
 
   defp parts(text) when is_binary(text), do: String.split(text, [",", "\n"], trim: true)
   defp parts(other), do: [other]

@@ -28,6 +28,33 @@ defmodule NativeGossip.Options.SizeTest do
         do: assert(of_config(config) =~ "got: #{counts} are allowed")
   end
 
+  test "blank entries don't count" do
+    text = Enum.map_join(hosts(256), &"#{&1},\r\n")
+
+    for seeds <- [text, String.split(text, [",", "\n"])],
+        do: assert(length(Options.validate!([seeds: seeds], :lan).seeds) == 256)
+
+    assert Options.validate!([repair: ["global" | List.duplicate("", 64)]], :lan).repair == [
+             :global
+           ]
+
+    assert Await.child_spec(nodes: Enum.map_join(1..1_100, &"blank_test#{&1}@host, \n"))
+  end
+
+  test "a huge number or text inside a value gives a short error too" do
+    huge = Bitwise.bsl(1, 100_000)
+
+    for value <- [[huge], {"host", huge}, [1 | huge], %{port: huge}] do
+      for {name, _spec} <- Options.Schema.all(),
+          do: assert(of_config([{name, value}]) =~ "64 bits")
+
+      assert refusal(fn -> Await.child_spec(nodes: 1, timeout: value) end) =~ "64 bits"
+      assert refusal(fn -> Probe.run(value) end) =~ "64 bits"
+    end
+
+    assert of_config(port: List.duplicate(String.duplicate("a", 2_000), 40)) =~ "aaa..."
+  end
+
   test "the longest valid values pass" do
     seeds = for host <- hosts(256), do: String.pad_leading(host, 255, "a") <> ":45892"
     secrets = List.duplicate(String.duplicate("x", 10_000), 8)
