@@ -25,7 +25,8 @@ defmodule NativeGossip.Upgrade do
   @loops_timeout 5_000
 
   @doc """
-  The contents of `native_gossip.appup`, which upgrades from any version to this one, and back.
+  The contents of `native_gossip.appup`, which upgrades from the last release to this version, and
+  back. It names no version, but older ones aren't tested.
   """
   @spec appup(version :: String.t()) :: binary
   def appup(version) do

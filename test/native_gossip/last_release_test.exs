@@ -123,6 +123,19 @@ defmodule NativeGossip.LastReleaseTest do
     end
   end
 
+  for {asker, answerer} <- [old: :new, new: :old] do
+    test "the #{answerer} version answers the #{asker} doctor's test packets", context do
+      beams = Enum.zip([:old, :new], meet(context))
+      [asking, answering] = [beams[unquote(asker)], beams[unquote(answerer)]]
+      Beam.call(answering, :erlang, :spawn, [Doctor, :run, [[answer: true, seconds: 600]]])
+
+      arrived = fn -> Enum.sort(Lan.doctor(asking, to: "127.0.0.1").facts.to.arrived) end
+      Await.until("both kinds are answered", arrived, &(&1 == [:multicast, :unicast]))
+      assert %{doctor: tests, undecryptable: 0, malformed: 0} = Lan.counters(answering)
+      assert tests > 0
+    end
+  end
+
   test "both take the same lock for a repair", context do
     [old, new] = beams = pair(context)
     Global.connect(old, new)

@@ -13,7 +13,7 @@ defmodule NativeGossip.Doctor.Text do
   @spec text(
           Examination.facts(),
           verdict :: :ok | :faulty | :untested,
-          findings :: [map],
+          findings :: [Finding.t()],
           notes :: [Finding.t()],
           ansi? :: boolean
         ) :: String.t()
@@ -89,9 +89,7 @@ defmodule NativeGossip.Doctor.Text do
   end
 
   defp verdict(:faulty, findings, _facts) do
-    # The last release's findings are structs of a module that isn't here, so they have no
-    # `String.Chars`.
-    lines = Enum.map(findings, &"\n- #{Finding.sentence(&1)}")
+    lines = Enum.map(findings, &"\n- #{&1}")
     [:red, count(length(findings), "finding"), ":", :reset, lines, "\nSee #{Finding.manual()}."]
   end
 end
