@@ -50,12 +50,15 @@ defmodule NativeGossip.Repair.ExitWatch do
   """
   @spec cover_shutdown_time([Otp.socket()]) :: :ok
   def cover_shutdown_time(sockets) do
-    if ms = shutdown_time() do
-      watched = unlimited(sockets, fn _info -> max(ms, @timeout) end)
-      Process.spawn(fn -> watch(watched) end, [:link, priority: :high])
-    end
+    case shutdown_time() do
+      nil ->
+        :ok
 
-    :ok
+      ms ->
+        watched = unlimited(sockets, fn _info -> max(ms, @timeout) end)
+        _watcher = Process.spawn(fn -> watch(watched) end, [:link, priority: :high])
+        :ok
+    end
   end
 
   @doc "Limits the time for which the sockets of ended connections can hold up the VM's exit."
