@@ -7,22 +7,26 @@ defmodule NativeGossip.Output.Findings.Table do
   # A sentence only names a cause if there is proof of it. Findings of the same level are reported
   # in the order of these rows, which puts causes before their effects.
   #
-  # | tag | the finding |
-  # |---|---|
-  # | `:foreign` | is about packets that may come from another cluster |
-  # | `:unreadable` | is one of those, whose sender has another secret or another strategy |
-  # | `:own_multicast`, `:no_interface` | says that this host's multicast fails, or has no interface |
-  # | `:deaf`, `:lone` | says that heartbeats don't arrive, or that none do |
-  # | `:unmet` | says that two nodes haven't met, which only a map shows |
-  # | `:name`, `:epmd`, `:no_way` | says that a dial fails at the name, at epmd, or on the network |
-  # | `:wrong_host` | is what a probe also finds if a name leads to the wrong host |
-  # | `:ending` | is about a connection that keeps ending |
-  # | `:vague` | only says that a connection fails, and not why |
-  # | `:seeds` | is about the option `seeds` |
-  # | `:isolates` | is advice about an option, but may explain a lone node |
-  # | `:optional` | is only advice if it is an info |
-  # | `:needs_config` | also appears in a healthy cluster if the doctor lacks the nodes' config |
-  # | `:last` | may be the effect of any other finding |
+  # A tag lists the findings that some rule treats alike:
+  #
+  # | tag | the finding | so that |
+  # |---|---|---|
+  # | `:foreign` | is about packets that may come from another cluster | its event waits while the node starts, and the doctor may only note it |
+  # | `:unreadable` | is one of those, whose sender has another secret or another strategy | it is an info if the node has peers |
+  # | `:own_multicast` | says that this host's multicast fails | `alone` names the interface, and seeds or the fallback excuse it |
+  # | `:no_interface` | says that this host has no interface for the group | its advice considers the other IP family |
+  # | `:deaf` | says that heartbeats don't arrive | a duplicate of the topology that hears them gives the status instead |
+  # | `:lone` | says that no heartbeats arrive at all | it is one likely cause with those about seeds, and a doctor that answers doesn't report it |
+  # | `:unmet` | says that two nodes haven't met, which only a map shows | the map can blame a flag such as `connect_all false` |
+  # | `:name`, `:epmd`, `:no_way` | says that a dial fails at the name, at epmd, or on the network | they share rows of `Advice` |
+  # | `:wrong_host` | is what a probe also finds if a name leads to the wrong host | the probe can blame the name |
+  # | `:ending` | is about a connection that keeps ending | its sentence says "no lasting connection" |
+  # | `:vague` | only says that a connection fails, and not why | the map drops it if another node knows why |
+  # | `:seeds` | says that seeds are missing or can't be reached | it always counts as a likely cause of missing nodes |
+  # | `:isolates` | is advice about an option, but may explain a lone node | the map of a lone node never omits it |
+  # | `:optional` | is only advice if it is an info | it then doesn't fail the doctor |
+  # | `:needs_config` | also appears in a healthy cluster if the doctor lacks the nodes' config | the doctor then says `config_unknown` instead |
+  # | `:last` | may be the effect of any other finding | it is listed after them |
 
   import NativeGossip.Output.Findings.Caveats
 

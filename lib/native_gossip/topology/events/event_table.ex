@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.Events.EventTable do
   # | key | meaning |
   # |---|---|
   # | `telemetry` | the event's name, without `:native_gossip` |
-  # | `level` | the usual level of its log line. `Diagnosis.EventRules` has the exceptions |
+  # | `level` | the usual level of its log line. `Diagnosis.Rules.EventRules` has the exceptions |
   # | `meaning` | when it is emitted |
   # | `thinned` | how it is thinned out if it keeps recurring. Without this key, it is exact |
   # | `fields`, `optional` | the fields that it always has, and those that it may have |
