@@ -131,7 +131,7 @@ defmodule NativeGossip.LastReleaseTest do
 
       arrived = fn -> Enum.sort(Lan.doctor(asking, to: "127.0.0.1").facts.to.arrived) end
       Await.until("both kinds are answered", arrived, &(&1 == [:multicast, :unicast]))
-      assert %{doctor: tests, undecryptable: 0, malformed: 0} = Lan.counters(answering)
+      assert %{doctor: tests, undecryptable: 0, malformed: 0} = Lan.status(answering).counters
       assert tests > 0
     end
   end
