@@ -99,8 +99,8 @@ defmodule NativeGossip.Repair.ExitWatch do
   # A watched socket has the function that judges it, and its limit so far. To Linux, 0 is none.
   defp unlimited(sockets, judge), do: for(socket <- sockets, do: {socket, judge, 0})
 
-  # A host may die or come back at any time, so each look judges again. Sockets that have closed
-  # are dropped.
+  # A host may die or come back, so each look judges again. The last verdict stays for the exit.
+  # Sockets that have closed are dropped.
   defp look(watched) do
     for {socket, judge, before} <- watched, limit = limit_now(socket, judge) do
       if limit != before, do: enforce(socket, limit)

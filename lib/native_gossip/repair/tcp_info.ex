@@ -4,14 +4,13 @@ defmodule NativeGossip.Repair.TcpInfo do
 
   alias NativeGossip.Otp
 
-  @enforce_keys [:retransmits, :probes, :unacked, :sent_ms, :answered_ms, :timeout_ms]
+  @enforce_keys [:retransmits, :probes, :sent_ms, :answered_ms, :timeout_ms]
   defstruct @enforce_keys
 
   @typedoc """
     * `retransmits`: how many times in a row the socket has resent data without an answer
     * `probes`: how many times in a row it has asked whether the other host has room for more
       data, without an answer
-    * `unacked`: how many packets with data the other host hasn't acknowledged
     * `sent_ms`, `answered_ms`: the time since the socket last sent data, and since the other host
       last acknowledged anything
     * `timeout_ms`: how long an answer may take, judging by the round trips so far
@@ -19,7 +18,6 @@ defmodule NativeGossip.Repair.TcpInfo do
   @type t :: %__MODULE__{
           retransmits: byte,
           probes: byte,
-          unacked: non_neg_integer,
           sent_ms: non_neg_integer,
           answered_ms: non_neg_integer,
           timeout_ms: non_neg_integer
@@ -70,14 +68,12 @@ defmodule NativeGossip.Repair.TcpInfo do
   @doc "Returns nil if the answer is too short, as under an emulator."
   @spec parse(binary) :: t | nil
   def parse(<<_state, _congestion, retransmits, probes, _::binary-4, numbers::binary-68>>) do
-    <<_::binary-16, unacked::32-native, _::binary-16, sent_ms::32-native, _::binary-8,
-      answered_ms::32-native, _::binary-8, round_trip_us::32-native,
-      variation_us::32-native>> = numbers
+    <<_::binary-36, sent_ms::32-native, _::binary-8, answered_ms::32-native, _::binary-8,
+      round_trip_us::32-native, variation_us::32-native>> = numbers
 
     %__MODULE__{
       retransmits: retransmits,
       probes: probes,
-      unacked: unacked,
       sent_ms: sent_ms,
       answered_ms: answered_ms,
       timeout_ms: div(round_trip_us + 4 * variation_us, 1_000)
@@ -94,13 +90,12 @@ defmodule NativeGossip.Repair.TcpInfo do
   def unanswered?(info), do: info.retransmits + info.probes >= @tries_of_a_dead_host
 
   @doc """
-  Whether the other host is known to answer. A host that has just died isn't `unanswered?/1` yet,
-  but has acknowledged nothing since the last data. One missed probe means nothing, because Linux
-  only answers two a second.
+  Whether the other host is known to answer. One that has just died, or to which there is no
+  route, isn't `unanswered?/1` yet, but has acknowledged nothing since the last data was sent.
+  One missed probe means nothing, because Linux only answers two a second.
   """
   @spec answering?(t) :: boolean
-  def answering?(info),
-    do: not unanswered?(info) and (info.unacked == 0 or info.answered_ms <= info.sent_ms)
+  def answering?(info), do: not unanswered?(info) and info.answered_ms <= info.sent_ms
 
   @doc "Whether a socket that has data to send has made no progress for a long time."
   @spec stalled?(t) :: boolean

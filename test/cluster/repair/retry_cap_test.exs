@@ -153,15 +153,7 @@ defmodule NativeGossip.Cluster.Repair.RetryCapTest do
   end
 
   test "a long round trip gets no cap" do
-    info = %TcpInfo{
-      retransmits: 2,
-      probes: 0,
-      unacked: 1,
-      sent_ms: 0,
-      answered_ms: 0,
-      timeout_ms: 5
-    }
-
+    info = %TcpInfo{retransmits: 2, probes: 0, sent_ms: 0, answered_ms: 0, timeout_ms: 5}
     assert RetryCap.suits?(info)
     refute RetryCap.suits?(%{info | timeout_ms: 900})
   end

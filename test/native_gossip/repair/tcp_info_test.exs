@@ -4,7 +4,7 @@ defmodule NativeGossip.Repair.TcpInfoTest do
   alias NativeGossip.Repair.TcpInfo
 
   defp answering?(fields) do
-    quiet = [retransmits: 0, probes: 0, unacked: 0, sent_ms: 600, answered_ms: 900, timeout_ms: 5]
+    quiet = [retransmits: 0, probes: 0, sent_ms: 600, answered_ms: 600, timeout_ms: 5]
     TcpInfo.answering?(struct!(TcpInfo, Keyword.merge(quiet, fields)))
   end
 
@@ -13,8 +13,8 @@ defmodule NativeGossip.Repair.TcpInfoTest do
     refute answering?(probes: 3)
   end
 
-  test "data in flight only shows a dead host if nothing was acknowledged since" do
-    refute answering?(unacked: 10)
-    assert answering?(unacked: 10, answered_ms: 600)
+  test "a host doesn't answer if it has acknowledged nothing since the last data" do
+    refute answering?(probes: 1, sent_ms: 40, answered_ms: 2_260)
+    assert answering?(sent_ms: 2_260, answered_ms: 40)
   end
 end
