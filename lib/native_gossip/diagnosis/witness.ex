@@ -50,18 +50,30 @@ defmodule NativeGossip.Diagnosis.Witness do
   """
   @spec unreached(max_age_ms :: integer) :: [String.t()]
   def unreached(max_age_ms) do
-    {of_us, of_others} =
-      Otp.Global.losses()
-      |> Enum.filter(&(&1.age_ms <= max_age_ms))
-      |> Enum.split_with(&(&1.lost == node()))
+    losses =
+      for loss <- Otp.Global.losses(), loss.age_ms <= max_age_ms do
+        %{loss | reporter: "#{loss.reporter}", lost: "#{loss.lost}"}
+      end
 
     # After a failed dial, `global` forgets the node until a peer introduces it again.
-    failed = Causes.nodes(:unreached, max_age_ms) ++ for(loss <- of_us, do: "#{loss.reporter}")
-    gone = for loss <- of_others, do: "#{loss.lost}"
-    failed = Enum.reject(failed, &(&1 in gone or Causes.get(&1, :ending)))
+    failed_there = for loss <- losses, loss.lost == "#{node()}", do: loss.reporter
+    failed = Enum.reject(Causes.nodes(:unreached, max_age_ms) ++ failed_there, &gone?(&1, losses))
 
     wanted = Enum.map(Otp.Global.expected(), &to_string/1) ++ failed
     Enum.uniq(wanted) -- Enum.map(Node.list(:connected), &to_string/1)
+  end
+
+  # Another node reports a failed dial just as it reports a crash. But a node that is alive
+  # reports that failure too, or goes on reporting others.
+  defp gone?(name, losses) do
+    own = Enum.filter(losses, &(&1.reporter == name))
+
+    refuted? = fn loss ->
+      Enum.any?(own, &(&1.lost == loss.reporter or &1.age_ms < loss.age_ms))
+    end
+
+    Causes.get(name, :ending) != nil or
+      Enum.any?(losses, &(&1.lost == name and not refuted?.(&1)))
   end
 
   ## Connections that begin and end

@@ -54,6 +54,22 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     assert cause.(cut, :untried) in [:reachable, :connected]
   end
 
+  test "a node that two others can't reach hasn't gone away", %{epmd: epmd} do
+    a = beam(epmd, "a")
+
+    unreached_after = fn reporter, lost ->
+      report = {:lost_connection, reporter, 1, 1, lost}
+      Beam.call(a, :erlang, :send, [:global_name_server, report])
+      Beam.call(a, :global, :info, [])
+      Beam.call(a, Witness, :unreached, [600_000])
+    end
+
+    assert unreached_after.(:old@host, a.name) == ["old@host"]
+    assert unreached_after.(:old@host, :new@host) == ["old@host"]
+    assert unreached_after.(:new@host, :old@host) == ["old@host"]
+    assert unreached_after.(:healthy@host, :old@host) == []
+  end
+
   # With a third node, `global` may cut this pair as well.
   test "a call of Node.disconnect/1 isn't mistaken for `global`", %{epmd: epmd} do
     # The last messages of `global`'s exchange would dial again.
