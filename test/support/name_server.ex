@@ -38,8 +38,9 @@ defmodule NativeGossip.Test.NameServer do
   @spec queries(pid) :: [{String.t(), atom}]
   def queries(server), do: Agent.get(server, &Enum.uniq(&1.queries))
 
-  # It runs in this VM. Only its sockets are in the host's namespace.
-  defp listen(host, address, zone) do
+  @doc "Starts a server at an address. It runs in this VM, with its sockets on the host."
+  @spec listen(Host.t(), :inet.ip_address(), zone) :: pid
+  def listen(host, address, zone) do
     {:ok, server} = Agent.start_link(fn -> %{zone: zone, queries: [], delay: 0} end)
     options = [:binary, ip: address, active: false, netns: "/proc/#{host.os_pid}/ns/net"]
     {:ok, udp} = :gen_udp.open(53, [recbuf: 1_000_000] ++ options)

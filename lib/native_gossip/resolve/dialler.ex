@@ -24,7 +24,7 @@ defmodule NativeGossip.Resolve.Dialler do
   #     strategy's attempts to connect has failed.
 
   alias NativeGossip.{Native, Otp}
-  alias NativeGossip.Resolve.{Hearsay, Lookup, Route, Vpn}
+  alias NativeGossip.Resolve.{Hearsay, Lookup, OwnName, Route, Vpn}
   alias NativeGossip.Topology.{Directory, Distribution, Entry}
   alias NativeGossip.Util.Deadline
 
@@ -56,7 +56,7 @@ defmodule NativeGossip.Resolve.Dialler do
   def enable do
     # Loading a module needs a process of normal priority, for which a dial must not wait. This
     # runs for each peer, and `:code.ensure_modules_loaded/1` takes 10 ms even if all are loaded.
-    Enum.each([Hearsay, Lookup, Route, Vpn, Otp.HostsFile], &:code.ensure_loaded/1)
+    Enum.each([Hearsay, Lookup, OwnName, Route, Vpn, Otp.HostsFile], &:code.ensure_loaded/1)
     if enabled?(), do: :ok, else: :persistent_term.put(__MODULE__, true)
   end
 
@@ -136,7 +136,7 @@ defmodule NativeGossip.Resolve.Dialler do
     lookup = Lookup.quick(target)
 
     with {:ok, endpoint} <- Route.sure(lookup, place, target.family),
-         [^endpoint] <- Lookup.allowed(target, place, lookup) do
+         true <- Lookup.allows?(target, endpoint, lookup, :infinity) do
       {:ok, endpoint}
     else
       _unsure_or_confined -> check.(lookup)
@@ -222,10 +222,16 @@ defmodule NativeGossip.Resolve.Dialler do
     Process.sleep(@way_head_start)
   end
 
+  # A candidate is only judged when its turn comes, so the name's address needn't wait.
   defp by_place(target, place, lookup, accepted) do
-    {_lookup, candidates} = Lookup.candidates(target, place, lookup, :infinity)
-    candidates = Route.demote(candidates, accepted, place)
-    checks = for candidate <- candidates, do: fn -> check(candidate, target) end
+    lookup = Lookup.complete(lookup, target, place, :infinity)
+    candidates = target |> Lookup.candidates(place, lookup) |> Route.demote(accepted, place)
+
+    checks =
+      for candidate <- candidates do
+        fn -> Lookup.allows?(target, candidate, lookup, :infinity) && check(candidate, target) end
+      end
+
     Deadline.first(checks, @address_head_start, checks_timeout(place, candidates))
   end
 

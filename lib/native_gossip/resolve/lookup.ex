@@ -33,49 +33,40 @@ defmodule NativeGossip.Resolve.Lookup do
   defp parse(%{family: :inet6, host: host}), do: :inet.parse_ipv6strict_address(host)
 
   @doc """
-  The candidates that may be tried after a `quick/1` lookup. A slow name is only awaited if there
-  are none, for up to `patience`. So this also returns the lookup's latest result.
+  Completes a `quick/1` lookup that has timed out. The hosts file stands in for the resolver,
+  which is also slow on an overloaded node. Otherwise the name is awaited for up to `patience`,
+  but only if the place has addresses, and none of them may be tried without it.
   """
-  @spec candidates(target, Native.place(), Vpn.lookup(), patience :: timeout) ::
-          {Vpn.lookup(), [Route.candidate()]}
-  def candidates(target, place, {:error, :timeout}, patience) do
-    lookup = from_hosts_file(target)
-    candidates = allowed(target, place, lookup)
-
-    if candidates == [] and proven(target, place) != [],
-      do: answered(target, place, resolve(target, patience), patience),
-      else: {lookup, candidates}
-  end
-
-  def candidates(target, place, lookup, patience), do: answered(target, place, lookup, patience)
-
-  # The resolver is also slow on an overloaded node, or while dead names occupy its workers.
-  defp from_hosts_file(target) do
+  @spec complete(Vpn.lookup(), target, Native.place(), patience :: timeout) :: Vpn.lookup()
+  def complete({:error, :timeout} = slow, target, place, patience) do
     case HostsFile.addresses(List.to_string(target.host), target.family) do
-      [address | _others] -> {:ok, address}
-      [] -> {:error, :timeout}
+      [address | _others] ->
+        {:ok, address}
+
+      [] ->
+        others = candidates(target, place, slow)
+        blocked? = others != [] and not Enum.any?(others, &allows?(target, &1, slow, patience))
+        if blocked?, do: resolve(target, patience), else: slow
     end
   end
 
-  # If the peer's name doesn't exist, only this node's own name can still allow an address.
-  defp answered(target, place, {:error, :nxdomain} = lookup, patience),
-    do: {lookup, allowed(target, place, lookup, patience)}
+  def complete(lookup, _target, _place, _patience), do: lookup
 
-  defp answered(target, place, lookup, _patience), do: {lookup, allowed(target, place, lookup)}
+  @doc "The candidates in order, whether or not they may be tried."
+  @spec candidates(target, Native.place(), Vpn.lookup()) :: [Route.candidate()]
+  def candidates(target, place, {:ok, named}), do: Route.candidates(named, place, target.family)
 
-  @doc "The candidates that `Vpn` allows. The timeout is for the lookup of this node's own name."
-  @spec allowed(target, Native.place(), Vpn.lookup(), timeout) :: [Route.candidate()]
-  def allowed(target, place, lookup, timeout \\ @quick_timeout) do
+  def candidates(target, place, {:error, _reason}),
+    do: Route.candidates(nil, place, target.family)
+
+  @doc """
+  Whether a candidate may be tried. That can depend on this node's own name, which is awaited for
+  up to `patience`, unless the peer's name may still come.
+  """
+  @spec allows?(target, Route.candidate(), Vpn.lookup(), patience :: timeout) :: boolean
+  def allows?(target, {address, _port}, lookup, patience) do
     dial = %{host: List.to_string(target.host), family: target.family, ours: target.ours}
-    addresses = Vpn.confine(proven(target, place), dial, lookup, timeout)
-    Route.candidates(address_or_nil(lookup), %{place | addresses: addresses}, target.family)
+    timeout = if lookup == {:error, :timeout}, do: @quick_timeout, else: patience
+    Vpn.allows?(address, dial, lookup, timeout)
   end
-
-  @doc "The addresses in a place that belong to the carrier's family."
-  @spec proven(target, Native.place()) :: [:inet.ip_address()]
-  def proven(target, place),
-    do: Enum.filter(place.addresses, &(Address.family(&1) == target.family))
-
-  defp address_or_nil({:ok, address}), do: address
-  defp address_or_nil({:error, _reason}), do: nil
 end

@@ -8,8 +8,8 @@ defmodule NativeGossip.Resolve.Vpn do
   # to which this node's own name leads, which shows that the cluster is meant to use it.
 
   alias NativeGossip.Otp.HostsFile
-  alias NativeGossip.Topology.Seeds.Dns
-  alias NativeGossip.Util.{Address, Deadline, NodeName}
+  alias NativeGossip.Resolve.OwnName
+  alias NativeGossip.Util.{Address, NodeName}
 
   @typedoc "The result of resolving a node's host name."
   @type lookup :: {:ok, :inet.ip_address()} | {:error, term}
@@ -17,22 +17,18 @@ defmodule NativeGossip.Resolve.Vpn do
   @typedoc "The host in the peer's name, the family of the carrier, and the node that dials."
   @type dial :: %{host: String.t(), family: Address.family(), ours: node}
 
-  @doc "Those of a peer's `addresses` that may be tried. The timeout is for this node's name."
-  @spec confine([:inet.ip_address()], dial, lookup, timeout) :: [:inet.ip_address()]
-  def confine(addresses, dial, {:ok, named}, timeout) do
-    {near, far} = Enum.split_with(addresses, &may_replace?(named, &1))
-
+  @doc "Whether a peer may be tried at an address. The timeout is for this node's own name."
+  @spec allows?(:inet.ip_address(), dial, lookup, timeout) :: boolean
+  def allows?(address, dial, {:ok, named}, timeout) do
     cond do
-      far == [] -> addresses
-      in_hosts_file?(dial) -> near
-      short?(dial.host) -> addresses
-      true -> near ++ on_own_network(far, dial, timeout)
+      may_replace?(named, address) -> true
+      in_hosts_file?(dial) -> false
+      true -> short?(dial.host) or on_own_network?(address, dial, timeout)
     end
   end
 
-  def confine(addresses, dial, {:error, _reason}, timeout) do
-    if short?(dial.host), do: addresses, else: on_own_network(addresses, dial, timeout)
-  end
+  def allows?(address, dial, {:error, _reason}, timeout),
+    do: short?(dial.host) or Address.local?(address) or on_own_network?(address, dial, timeout)
 
   defp may_replace?(named, other) do
     named == other or not Address.private?(named) or Address.local?(named) or
@@ -49,32 +45,9 @@ defmodule NativeGossip.Resolve.Vpn do
     not NodeName.long?(host) or match?([_host, "local"], labels)
   end
 
-  # An address of this host needs no lookup, since nothing leaves the host.
-  defp on_own_network(addresses, dial, timeout) do
-    {here, remote} = Enum.split_with(addresses, &Address.local?/1)
-    own = if remote == [], do: [], else: own_addresses(dial, timeout)
-    here ++ Enum.filter(remote, &among?(Address.source_for(&1), own))
+  defp on_own_network?(address, dial, timeout) do
+    source = Address.source_for(address)
+    own = if source, do: OwnName.addresses(dial.ours, dial.family, timeout), else: []
+    Enum.any?(own, &(&1 == source or Address.same_subnet?(&1, source)))
   end
-
-  defp among?(nil, _own), do: false
-
-  defp among?(source, own),
-    do: Enum.any?(own, &(&1 == source or Address.same_subnet?(&1, source)))
-
-  # Where this node's name leads. The DNS comes last, because it may be down.
-  defp own_addresses(%{ours: ours, family: family}, timeout) do
-    host = NodeName.host(ours)
-    listed = HostsFile.addresses(host, family)
-
-    with [] <- Enum.reject(listed, &Address.loopback?/1) do
-      case Deadline.within(timeout, fn -> ask_dns(host, family, listed) end) do
-        {:ok, addresses} -> addresses
-        {:error, _reason} -> []
-      end
-    end
-  end
-
-  # Debian lists the host's name at the loopback. That says nothing, but the resolver stops there.
-  defp ask_dns(host, family, []), do: :inet.getaddrs(~c"#{host}", family)
-  defp ask_dns(host, family, _loopback), do: {:ok, Dns.from_name_server(host, family)}
 end

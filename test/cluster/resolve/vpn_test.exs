@@ -119,13 +119,38 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
     end
   end
 
-  test "a stale record gives way if this node's name leads to the LAN", context do
+  test "a stale record gives way if this node's name leads to the LAN, however slowly", context do
     File.write!(context.hosts_file, "127.0.1.1 room9.test\n")
     zone = %{{"stale.test", :a} => [{10, 99, 0, 2}], {"room9.test", :a} => [{10, 77, 0, 1}]}
-    {_server, one, other} = hear(context, "room9.test", "stale.test", zone)
+    {server, one, other} = hear(context, "room9.test", "stale.test", zone)
+    NameServer.delay(server, 600)
 
-    Await.until("it connects", fn -> connect(one, other) end, & &1)
+    assert connect(one, other)
     assert dialled(one, other) == @lan
+  end
+
+  test "systemd-resolved's own answer for this host's name doesn't count", context do
+    folder = Path.join(context.tmp_dir, "run/systemd/resolve")
+    File.mkdir_p!(folder)
+    File.write!("#{folder}/stub-resolv.conf", "nameserver 127.0.0.53\n")
+    File.write!("#{folder}/resolv.conf", "nameserver 127.0.0.2\n")
+
+    on_lan = %{{"room9.test", :a} => [{10, 77, 0, 1}]}
+    NameServer.listen(context.here, {127, 0, 0, 53}, on_lan)
+    upstream = NameServer.listen(context.here, {127, 0, 0, 2}, %{})
+
+    one =
+      context.here
+      |> Host.with_file("#{folder}/stub-resolv.conf", "/etc/resolv.conf")
+      |> Host.with_file(Path.join(context.tmp_dir, "run"), "/run")
+      |> start("room9.test", @only_listens)
+
+    other = start(context.there, "unknown.test", @only_listens)
+    await_heard(one, other)
+    refute connect(one, other)
+
+    NameServer.put(upstream, on_lan)
+    assert connect(one, other)
   end
 
   test "with the manual's line in the hosts file, long names need no name server", context do

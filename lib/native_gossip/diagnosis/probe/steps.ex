@@ -62,14 +62,18 @@ defmodule NativeGossip.Diagnosis.Probe.Steps do
   ## A node that `resolve` has a place for
 
   defp walk_by_place(node, dialling, facts, target, place) do
-    case Lookup.candidates(target, place, Lookup.quick(target), facts.timeout_ms) do
+    lookup = target |> Lookup.quick() |> Lookup.complete(target, place, facts.timeout_ms)
+    all = Lookup.candidates(target, place, lookup)
+
+    case {lookup, Enum.filter(all, &Lookup.allows?(target, &1, lookup, facts.timeout_ms))} do
       {{:ok, named}, candidates} ->
         walk_each(node, dialling, facts, Enum.uniq(candidates ++ [{named, :epmd}]))
 
+      {_unresolved, []} when all == [] ->
+        walk_without_candidates(node, dialling, facts, target, place)
+
       {{:error, reason}, []} ->
-        if Lookup.proven(target, place) == [],
-          do: walk_without_candidates(node, dialling, facts, target, place),
-          else: {:name_unresolved, %{facts | reason: reason, confined?: true}}
+        {:name_unresolved, %{facts | reason: reason, confined?: true}}
 
       {_unresolved, candidates} ->
         walk_each(node, dialling, facts, candidates)

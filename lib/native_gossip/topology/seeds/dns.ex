@@ -56,12 +56,12 @@ defmodule NativeGossip.Topology.Seeds.Dns do
     match?({:ok, _records}, Deadline.first(searches, 0, timeout))
   end
 
-  @doc "The addresses that the name server has for a name, whatever the hosts file says."
-  @spec from_name_server(String.t(), Address.family()) :: [:inet.ip_address()]
-  def from_name_server(name, family) do
+  @doc "The addresses that the name server has for a name. The options are those of `:inet_res`."
+  @spec from_name_server(String.t(), Address.family(), keyword) :: [:inet.ip_address()]
+  def from_name_server(name, family, options) do
     name
     |> candidates()
-    |> Stream.map(&records(ask(&1, address_type(family), [])))
+    |> Stream.map(&records(ask(&1, address_type(family), options)))
     |> Enum.find([], &(&1 != []))
   end
 
@@ -159,7 +159,7 @@ defmodule NativeGossip.Topology.Seeds.Dns do
   # too. So this function avoids it, and takes the same steps itself: first the hosts file, then
   # the DNS.
   defp of_target(target, family) do
-    with [] <- HostsFile.addresses(target, family), do: from_name_server(target, family)
+    with [] <- HostsFile.addresses(target, family), do: from_name_server(target, family, [])
   end
 
   # Sends one query, without using a cache. After a SERVFAIL, the query moves on without a pause,
