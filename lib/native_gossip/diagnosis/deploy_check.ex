@@ -1,6 +1,6 @@
 defmodule NativeGossip.Diagnosis.DeployCheck do
   @moduledoc false
-  # Implements `NativeGossip.check!/2`. It only reads the state of this node.
+  # Implements `NativeGossip.check!/2`.
 
   alias NativeGossip.{Native, Otp, Probe}
   alias NativeGossip.Diagnosis.{Causes, HeldStart, Snapshot, Thresholds, Witness}

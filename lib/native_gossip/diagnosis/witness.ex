@@ -8,6 +8,7 @@ defmodule NativeGossip.Diagnosis.Witness do
 
   alias NativeGossip.Otp
   alias NativeGossip.Diagnosis.Causes
+  alias NativeGossip.Resolve.Hearsay
   alias NativeGossip.Topology.Connector
   alias NativeGossip.Util.Crash
 
@@ -63,17 +64,11 @@ defmodule NativeGossip.Diagnosis.Witness do
     Enum.uniq(wanted) -- Enum.map(Node.list(:connected), &to_string/1)
   end
 
-  # Another node reports a failed dial just as it reports a crash. But a node that is alive
-  # reports that failure too, or goes on reporting others.
+  # A cut, or another node's failed dial, is reported just like a crash. So the peers must agree
+  # that they are no longer connected to the node, and don't hear it.
   defp gone?(name, losses) do
-    own = Enum.filter(losses, &(&1.reporter == name))
-
-    refuted? = fn loss ->
-      Enum.any?(own, &(&1.lost == loss.reporter or &1.age_ms < loss.age_ms))
-    end
-
-    Causes.get(name, :ending) != nil or
-      Enum.any?(losses, &(&1.lost == name and not refuted?.(&1)))
+    lost? = Causes.get(name, :ending) != nil or Enum.any?(losses, &(&1.lost == name))
+    lost? and match?({:error, _unknown}, Hearsay.ask(name, &{:ok, &1}))
   end
 
   ## Connections that begin and end

@@ -70,6 +70,10 @@ defmodule NativeGossip.Cluster.Diagnosis.DeployCheckTest do
     Await.until("it has failed", fn -> inspect(Beam.logs(new)) end, &(&1 =~ "failed to connect"))
     Await.until("it is forgotten", fn -> expected(new) end, &(two.name not in &1))
     assert check(new) =~ "has #{inspect(two.name)}, but this node isn't connected"
+
+    # A lost connection doesn't show that it has gone away, since the first node still has it.
+    Beam.call(new, NativeGossip.Diagnosis.Causes, :put, [two.name, :ending, :connection_closed])
+    assert check(new) =~ "has #{inspect(two.name)}, but this node isn't connected"
   end
 
   test "it passes after a crash, and once a console that it couldn't reach has left", context do

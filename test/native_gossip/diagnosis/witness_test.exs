@@ -54,7 +54,9 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     assert cause.(cut, :untried) in [:reachable, :connected]
   end
 
-  test "a node that two others can't reach hasn't gone away", %{epmd: epmd} do
+  test "a node that has failed to reach this one is missing, until another has lost it", %{
+    epmd: epmd
+  } do
     a = beam(epmd, "a")
 
     unreached_after = fn reporter, lost ->
@@ -65,8 +67,6 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     end
 
     assert unreached_after.(:old@host, a.name) == ["old@host"]
-    assert unreached_after.(:old@host, :new@host) == ["old@host"]
-    assert unreached_after.(:new@host, :old@host) == ["old@host"]
     assert unreached_after.(:healthy@host, :old@host) == []
   end
 
