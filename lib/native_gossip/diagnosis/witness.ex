@@ -51,25 +51,20 @@ defmodule NativeGossip.Diagnosis.Witness do
   """
   @spec unreached(max_age_ms :: integer) :: [String.t()]
   def unreached(max_age_ms) do
-    losses =
-      for loss <- Otp.Global.losses(), loss.age_ms <= max_age_ms do
-        %{loss | reporter: "#{loss.reporter}", lost: "#{loss.lost}"}
+    failed_there =
+      for loss <- Otp.Global.losses(), loss.lost == node() and loss.age_ms <= max_age_ms do
+        to_string(loss.reporter)
       end
 
-    # After a failed dial, `global` forgets the node until a peer introduces it again.
-    failed_there = for loss <- losses, loss.lost == "#{node()}", do: loss.reporter
-    failed = Enum.reject(Causes.nodes(:unreached, max_age_ms) ++ failed_there, &gone?(&1, losses))
+    # After a failed dial, `global` forgets the node until a peer introduces it again. Its table
+    # can't show whether that node is still there, since a cut is reported just like a crash.
+    failed = unconnected(Causes.nodes(:unreached, max_age_ms) ++ failed_there)
+    remaining = Enum.reject(failed, &Hearsay.gone?/1)
 
-    wanted = Enum.map(Otp.Global.expected(), &to_string/1) ++ failed
-    Enum.uniq(wanted) -- Enum.map(Node.list(:connected), &to_string/1)
+    unconnected(Enum.map(Otp.Global.expected(), &to_string/1) ++ remaining)
   end
 
-  # A cut, or another node's failed dial, is reported just like a crash. So the peers must agree
-  # that they are no longer connected to the node, and don't hear it.
-  defp gone?(name, losses) do
-    lost? = Causes.get(name, :ending) != nil or Enum.any?(losses, &(&1.lost == name))
-    lost? and match?({:error, _unknown}, Hearsay.ask(name, &{:ok, &1}))
-  end
+  defp unconnected(names), do: Enum.uniq(names) -- Enum.map(Node.list(:connected), &to_string/1)
 
   ## Connections that begin and end
 

@@ -27,8 +27,23 @@ defmodule NativeGossip.Resolve.Hearsay do
     Deadline.first(questions, @peer_head_start, @round_timeout)
   end
 
+  @doc """
+  Whether a node has gone away: no connected node hears it or is connected to it. At least one
+  must say so, because a stock node or a frozen one can't answer.
+  """
+  @spec gone?(node :: String.t()) :: boolean
+  def gone?(node) do
+    denials =
+      for peer <- Node.list(), do: fn -> if answer_of(peer, node) == nil, do: {:ok, peer} end
+
+    match?({:error, _unknown}, ask(node, &{:ok, &1})) and
+      match?({:ok, _peer}, Deadline.first(denials, @peer_head_start, @round_timeout))
+  end
+
+  defp answer_of(peer, node), do: :rpc.call(peer, NativeGossip.Topology.Hearsay, :tell, [node])
+
   defp ask_peer(peer, node, try_place) do
-    case :rpc.call(peer, NativeGossip.Topology.Hearsay, :tell, [node]) do
+    case answer_of(peer, node) do
       {addresses, port} when is_list(addresses) -> try_place.(place(peer, addresses, port))
       _unknown_or_without_this_module -> {:error, :unknown}
     end

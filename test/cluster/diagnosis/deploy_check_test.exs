@@ -64,16 +64,15 @@ defmodule NativeGossip.Cluster.Diagnosis.DeployCheckTest do
     Await.until("it passes", fn -> check(new) end, &(&1 == :ok))
   end
 
-  test "it still fails after that dial has failed", %{network: network} do
+  test "after that dial has failed, it fails until the node has gone", %{network: network} do
     args = ~w(-kernel net_setuptime 3) ++ @no_cuts
     {_host, [_one, two, new]} = start_unheard(network, args)
     Await.until("it has failed", fn -> inspect(Beam.logs(new)) end, &(&1 =~ "failed to connect"))
     Await.until("it is forgotten", fn -> expected(new) end, &(two.name not in &1))
     assert check(new) =~ "has #{inspect(two.name)}, but this node isn't connected"
 
-    # A lost connection doesn't show that it has gone away, since the first node still has it.
-    Beam.call(new, NativeGossip.Diagnosis.Causes, :put, [two.name, :ending, :connection_closed])
-    assert check(new) =~ "has #{inspect(two.name)}, but this node isn't connected"
+    Beam.crash(two)
+    Await.until("it passes", fn -> check(new) end, &(&1 == :ok), within: 20_000)
   end
 
   test "it passes after a crash, and once a console that it couldn't reach has left", context do

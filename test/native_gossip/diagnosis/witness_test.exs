@@ -54,20 +54,15 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     assert cause.(cut, :untried) in [:reachable, :connected]
   end
 
-  test "a node that has failed to reach this one is missing, until another has lost it", %{
-    epmd: epmd
-  } do
-    a = beam(epmd, "a")
+  test "a node that couldn't reach this one is missing, until a peer denies it", %{epmd: epmd} do
+    [a, b] = for name <- ~w(a b), do: beam(epmd, name)
+    Beam.call(a, :erlang, :send, [:global_name_server, {:lost_connection, :old@h, 1, 1, a.name}])
+    Beam.call(a, :global, :info, [])
+    unreached = fn -> Beam.call(a, Witness, :unreached, [600_000]) end
+    assert unreached.() == ["old@h"]
 
-    unreached_after = fn reporter, lost ->
-      report = {:lost_connection, reporter, 1, 1, lost}
-      Beam.call(a, :erlang, :send, [:global_name_server, report])
-      Beam.call(a, :global, :info, [])
-      Beam.call(a, Witness, :unreached, [600_000])
-    end
-
-    assert unreached_after.(:old@host, a.name) == ["old@host"]
-    assert unreached_after.(:healthy@host, :old@host) == []
+    assert Beam.call(a, Node, :connect, [b.name])
+    assert unreached.() == []
   end
 
   # With a third node, `global` may cut this pair as well.
