@@ -26,6 +26,7 @@ defmodule NativeGossip.Resolve.Dialler do
   alias NativeGossip.{Native, Otp}
   alias NativeGossip.Resolve.{Hearsay, Lookup, OwnName, Route, Vpn}
   alias NativeGossip.Topology.{Directory, Distribution, Entry}
+  alias NativeGossip.Topology.Seeds.Dns
   alias NativeGossip.Util.Deadline
 
   # All times are in ms. This is how long a way runs before the next one starts too. On a LAN,
@@ -56,7 +57,8 @@ defmodule NativeGossip.Resolve.Dialler do
   def enable do
     # Loading a module needs a process of normal priority, for which a dial must not wait. This
     # runs for each peer, and `:code.ensure_modules_loaded/1` takes 10 ms even if all are loaded.
-    Enum.each([Hearsay, Lookup, OwnName, Route, Vpn, Otp.HostsFile], &:code.ensure_loaded/1)
+    modules = [Dns, Hearsay, Lookup, OwnName, Route, Vpn, Otp.HostsFile]
+    Enum.each(modules, &:code.ensure_loaded/1)
     if enabled?(), do: :ok, else: :persistent_term.put(__MODULE__, true)
   end
 

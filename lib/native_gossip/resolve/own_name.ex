@@ -28,9 +28,10 @@ defmodule NativeGossip.Resolve.OwnName do
     end
   end
 
+  # `File.read/1` would make a dial wait for the file server.
   defp servers do
     with true <- @systemd_stub in Otp.name_servers(),
-         {:ok, text} <- File.read(@systemd_servers) do
+         {:ok, text} <- :prim_file.read_file(@systemd_servers) do
       listed = Regex.scan(~r/^nameserver \K\S+/m, text)
 
       [
