@@ -3,7 +3,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   # Implements `NativeGossip.check!/2`.
 
   alias NativeGossip.{Native, Otp, Probe}
-  alias NativeGossip.Diagnosis.{Causes, HeldStart, Snapshot, Thresholds, Witness}
+  alias NativeGossip.Diagnosis.{Causes, HeldStart, Introductions, Snapshot, Thresholds}
   alias NativeGossip.Diagnosis.Rules.StatusRules
   alias NativeGossip.Options.{Arguments, Redacted}
   alias NativeGossip.Output.Words
@@ -16,9 +16,6 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
 
   # In ms. The application controller doesn't answer while it stops an application.
   @controller_timeout 1_000
-
-  # In ms. While a node is being cut off, `global` fails to reach its peer more often than this.
-  @failure_ms 30_000
 
   @spec run!(application :: atom, keyword) :: :ok
   def run!(application, options) when is_atom(application) do
@@ -171,7 +168,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   # A missing node isn't heard if a firewall drops its heartbeats too, or with one common seed.
   # But the other nodes introduce it to `global`.
   defp check_introduced({:ok, %{status: status}}) do
-    case Witness.unreached(@failure_ms) do
+    case Introductions.missing() do
       [] ->
         :ok
 

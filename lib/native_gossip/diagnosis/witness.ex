@@ -8,7 +8,6 @@ defmodule NativeGossip.Diagnosis.Witness do
 
   alias NativeGossip.Otp
   alias NativeGossip.Diagnosis.Causes
-  alias NativeGossip.Resolve.Hearsay
   alias NativeGossip.Topology.Connector
   alias NativeGossip.Util.Crash
 
@@ -44,27 +43,6 @@ defmodule NativeGossip.Diagnosis.Witness do
       [] -> nil
     end
   end
-
-  @doc """
-  The nodes that aren't connected although `global` wants them to be: it is dialling them, or its
-  dial has failed within `max_age_ms`, at either end. A node that has gone away doesn't count.
-  """
-  @spec unreached(max_age_ms :: integer) :: [String.t()]
-  def unreached(max_age_ms) do
-    failed_there =
-      for loss <- Otp.Global.losses(), loss.lost == node() and loss.age_ms <= max_age_ms do
-        to_string(loss.reporter)
-      end
-
-    # After a failed dial, `global` forgets the node until a peer introduces it again. Its table
-    # can't show whether that node is still there, since a cut is reported just like a crash.
-    failed = unconnected(Causes.nodes(:unreached, max_age_ms) ++ failed_there)
-    remaining = Enum.reject(failed, &Hearsay.gone?/1)
-
-    unconnected(Enum.map(Otp.Global.expected(), &to_string/1) ++ remaining)
-  end
-
-  defp unconnected(names), do: Enum.uniq(names) -- Enum.map(Node.list(:connected), &to_string/1)
 
   ## Connections that begin and end
 

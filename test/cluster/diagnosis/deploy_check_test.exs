@@ -39,18 +39,26 @@ defmodule NativeGossip.Cluster.Diagnosis.DeployCheckTest do
   end
 
   # The last node and the second neither hear nor reach each other.
-  defp start_unheard(network, args) do
+  defp start_unheard(network, args, before_it_joins \\ & &1) do
     [_first, second, last] = hosts = Enum.map(1..3, &Lan.host(network, &1))
     Filter.block_tcp(last, second)
     Filter.drop_udp_of(last, second, 45_892)
     Filter.drop_udp_of(second, last, 45_892)
     [one, two, new] = beams = Enum.map(hosts, &Lan.beam(&1, args: args))
     Global.await_sync(Enum.map([one, two], &Lan.child(&1, heartbeat_interval: 200)))
+    before_it_joins.(one)
     Lan.child(new, heartbeat_interval: 200)
     {last, beams}
   end
 
   defp expected(beam), do: Beam.call(beam, GenServer, :call, [:global_name_server, :get_known])
+
+  test "it fails before `global` has introduced a node that isn't heard", %{network: network} do
+    {_host, [one, two, new]} = start_unheard(network, [], &Global.lock/1)
+    Await.until("it has a peer", fn -> Beam.connected(new) end, &(&1 == [one.name]))
+    Await.until("it fails", fn -> inspect(check(new)) end, &(&1 =~ to_string(two.name)))
+    refute two.name in expected(new)
+  end
 
   test "it fails while `global` dials a node that isn't heard, and names it", context do
     {host, [_one, two, new] = beams} =

@@ -54,17 +54,6 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     assert cause.(cut, :untried) in [:reachable, :connected]
   end
 
-  test "a node that couldn't reach this one is missing, until a peer denies it", %{epmd: epmd} do
-    [a, b] = for name <- ~w(a b), do: beam(epmd, name)
-    Beam.call(a, :erlang, :send, [:global_name_server, {:lost_connection, :old@h, 1, 1, a.name}])
-    Beam.call(a, :global, :info, [])
-    unreached = fn -> Beam.call(a, Witness, :unreached, [600_000]) end
-    assert unreached.() == ["old@h"]
-
-    assert Beam.call(a, Node, :connect, [b.name])
-    assert unreached.() == []
-  end
-
   # With a third node, `global` may cut this pair as well.
   test "a call of Node.disconnect/1 isn't mistaken for `global`", %{epmd: epmd} do
     # The last messages of `global`'s exchange would dial again.
