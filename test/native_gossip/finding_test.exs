@@ -135,6 +135,37 @@ defmodule NativeGossip.FindingTest do
     end
   end
 
+  test "without resolve, a full host name is offered :any_network, and a short one true" do
+    for code <- ~w(name_unresolved name_loopback name_elsewhere)a, secret? <- [true, false] do
+      fix = &Probe.finding(%{result(code) | node: &1}, %Setup{secret?: secret?}).fix
+      assert fix.(:"b@b.lan") =~ ~r/DNS.*Only if .* VPN, .*resolve: :any_network/
+      refute fix.(:"b@b.lan") =~ "resolve: true"
+      for short <- [:b@b, :"b@b.local"], do: assert(fix.(short) =~ "resolve: true")
+    end
+  end
+
+  test "whatever a DNS name leads to, and if it isn't heard, the advice has both cures" do
+    confined =
+      for code <- ~w(name_unresolved name_loopback name_elsewhere host_unreachable port_refused
+                     port_filtered other_node silent closed not_a_node)a,
+          do: result(code, confined?: true)
+
+    unheard = [
+      result(:name_unresolved, heard_from: nil),
+      result(:kept_apart, pair: [:"b@b.lan", :"c@c.lan"])
+    ]
+
+    default = %Setup{secret?: true, resolve?: true}
+
+    for result <- confined ++ unheard do
+      assert Probe.finding(result, default).fix =~
+               ~r/DNS.*Only if .* VPN, set resolve: :any_network on every topology$/
+    end
+
+    for result <- unheard,
+        do: refute(Probe.finding(result, %{default | any_network?: true}).fix =~ "any_network")
+  end
+
   test "the options of today's libcluster are explained" do
     for {option, advice} <- [max_new_node_names: "max_peers", max_clock_skew: "unnecessary"] do
       config = [{option, 100}]

@@ -38,9 +38,13 @@ defmodule NativeGossip.Test.NameServer do
   @spec queries(pid) :: [{String.t(), atom}]
   def queries(server), do: Agent.get(server, &Enum.uniq(&1.queries))
 
-  @doc "Starts a server at an address. It runs in this VM, with its sockets on the host."
-  @spec listen(Host.t(), :inet.ip_address(), zone) :: pid
-  def listen(host, address, zone) do
+  @doc "How often the IPv4 address of a name was asked for."
+  @spec count(pid, name :: String.t()) :: non_neg_integer
+  def count(server, name),
+    do: Agent.get(server, fn state -> Enum.count(state.queries, &(&1 == {name, :a})) end)
+
+  # The server runs in this VM, with its sockets on the host.
+  defp listen(host, address, zone) do
     {:ok, server} = Agent.start_link(fn -> %{zone: zone, queries: [], delay: 0} end)
     options = [:binary, ip: address, active: false, netns: "/proc/#{host.os_pid}/ns/net"]
     {:ok, udp} = :gen_udp.open(53, [recbuf: 1_000_000] ++ options)

@@ -108,14 +108,18 @@ defmodule NativeGossip.Doctor.Probes do
   # `connected: []` makes the probe test connected peers too. A connection that the peer opened
   # doesn't prove that this host can reach the peer.
   defp probe(peer, facts, place, flags) do
-    # In a running topology, the probe finds the place itself, as a dial would.
-    heard = if facts.setup.resolve? and facts.status.node == nil, do: place
-    outside = [connected: [], heard: heard] ++ flags
+    outside = [connected: []] ++ as_configured(facts, place) ++ flags
     run = fn -> Prober.probe(peer, facts.failing[peer.name][:problem], outside: outside) end
 
     # All probes from one host have the same name, so a node closes one of two that come at once.
     with %{cause: :closed} <- run.(), do: run.()
   end
+
+  # In a running topology, the probe finds these out itself, as a dial would.
+  defp as_configured(%{status: %{node: nil}, setup: %{resolve?: true} = setup}, place),
+    do: [heard: place, any_network?: setup.any_network?]
+
+  defp as_configured(_facts, _place), do: []
 
   # A console that has started the application sends heartbeats, but rightly listens on no port.
   # Unsigned heartbeats never name a port, and epmd may be out of reach. So a console has to show

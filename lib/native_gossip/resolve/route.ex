@@ -38,9 +38,12 @@ defmodule NativeGossip.Resolve.Route do
         ]
   def candidates(named, place, family) do
     port = if place.port == 0, do: :epmd, else: place.port
-    proven = Enum.filter(place.addresses, &(Address.family(&1) == family))
-    for address <- Enum.uniq(List.wrap(named) ++ proven), do: {address, port}
+    for address <- Enum.uniq(List.wrap(named) ++ proven(place, family)), do: {address, port}
   end
+
+  @doc "The addresses of this family that the node's signed heartbeats have proved."
+  @spec proven(Native.place(), Address.family()) :: [:inet.ip_address()]
+  def proven(place, family), do: Enum.filter(place.addresses, &(Address.family(&1) == family))
 
   @doc """
   Returns the endpoint if there is only one to choose: the heartbeats prove a single address, and

@@ -4,7 +4,7 @@ defmodule NativeGossip.Cluster.Resolve.SearchTest do
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Namespace}
   alias NativeGossip.Dev.Network.Filter
-  alias NativeGossip.Test.Global
+  alias NativeGossip.Test.{Global, NameServer}
 
   # A dial that waits for the name server outlasts this test's patience.
   defp boot(host, lookup) do
@@ -78,5 +78,43 @@ defmodule NativeGossip.Cluster.Resolve.SearchTest do
     for host <- [here, there], do: Filter.guard_port(host, 9100, nil)
     Global.await_sync(beams)
     assert Lan.losses(introducer) == []
+  end
+
+  # The node is connected, so `global` expects it. But it isn't heard, and its record has gone.
+  defp search_without_record(context, args, options) do
+    [_, here, there] = [first | _] = for n <- 1..3, do: Lan.host(context.network, n)
+    Filter.drop_udp_of(here, there, 45_892)
+    {server, here} = NameServer.start(here, context.tmp_dir, %{})
+
+    introducer = start(Lan.beam(first))
+    beam = here |> Lan.room(host_name: "room2.test", args: args) |> Lan.child(options)
+    other = Lan.room(there, host_name: "room3.test", args: ~w(-kernel inet_dist_listen_min 9100))
+    NameServer.put(server, %{{"room3.test", :a} => [{10, 77, 0, 3}]})
+    Beam.call(other, NativeGossip.Otp, :add_host, [~c"room2.test", {10, 77, 0, 2}])
+    Beam.call(introducer, NativeGossip.Otp, :add_host, [~c"room2.test", {10, 77, 0, 2}])
+    Beam.call(introducer, NativeGossip.Otp, :add_host, [~c"room3.test", {10, 77, 0, 3}])
+    for node <- [beam, other], do: Global.connect(node, introducer)
+    Global.await_sync([introducer, beam, other])
+
+    NameServer.put(server, %{})
+    Filter.guard_port(there, 9100, "tcp flags == syn reject with tcp reset")
+    before = NameServer.count(server, "room3.test")
+    result = Beam.call(beam, NativeGossip.Epmd, :address_please, [~c"app", ~c"room3.test", :inet])
+    {result, NameServer.count(server, "room3.test") - before}
+  end
+
+  @tag :tmp_dir
+  test "it ends if the peers only know addresses that a DNS name rules out", context do
+    # A search that went on would outlast this test's patience.
+    assert {{:error, :nxdomain}, _lookups} =
+             search_without_record(context, ~w(-kernel net_setuptime 120), [])
+  end
+
+  @tag :tmp_dir
+  test "it looks the name up once, besides the two lookups of Erlang's way", context do
+    assert {{:error, :nxdomain}, lookups} =
+             search_without_record(context, ~w(-kernel net_setuptime 3), resolve: :any_network)
+
+    assert lookups in 1..3
   end
 end

@@ -4,7 +4,7 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Namespace}
   alias NativeGossip.Dev.Network.{Filter, Host}
   alias NativeGossip.Test.{Manual, NameServer}
 
@@ -13,6 +13,8 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
   @vpn {100, 64, 0, 2}
   @lan {10, 77, 0, 2}
   @only_listens [connect: {:erlang, :is_atom, []}]
+  @any_network [resolve: :any_network]
+  @both_cures ~r/DNS.*Only if the nodes needn't stay in a VPN, set resolve: :any_network/
 
   setup %{network: network, tmp_dir: folder} do
     hosts_file = Path.join(folder, "hosts")
@@ -55,33 +57,35 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
   end
 
   # Starts both nodes, with a name server for host 1. Only the test dials.
-  defp hear(context, ours, theirs, zone) do
+  defp hear(context, ours, theirs, zone, options \\ []) do
     {server, here} = NameServer.start(context.here, context.tmp_dir, zone)
-    one = start(here, ours, @only_listens)
+    one = start(here, ours, @only_listens ++ options)
     other = start(context.there, theirs, @only_listens)
     await_heard(one, other)
     {server, one, other}
   end
 
   defp await_heard(beam, peer) do
-    [name, host] = for part <- String.split("#{peer.name}", "@"), do: to_charlist(part)
-    target = %{name: name, host: host}
-    heard = fn -> Beam.call(beam, NativeGossip.Resolve.Dialler, :heard, [target]) end
-    Await.until("it is heard", heard, &match?({_entry, %{addresses: [_ | _]}}, &1))
+    place = "NativeGossip.Native.place(NativeGossip.Topology.Directory.find(:lan).native, name)"
+    heard = fn -> Beam.call(beam, Code, :eval_string, [place, [name: "#{peer.name}"]]) end
+    Await.until("it is heard", heard, &match?({%{addresses: [_ | _]}, _binding}, &1))
   end
 
   defp connect(beam, peer), do: Beam.call(beam, Node, :connect, [peer.name])
 
+  defp probe(beam, peer) do
+    result = Beam.call(beam, NativeGossip.Probe, :run, [peer.name, [heard_from: @lan]])
+    Beam.call(beam, NativeGossip.Probe, :finding, [result])
+  end
+
   for {failure, records} <- [{"doesn't exist", []}, {"gets a SERVFAIL", :servfail}] do
-    test "a long name that #{failure} waits for the VPN, and the probe says so", context do
+    test "a DNS name that #{failure} waits for the VPN, and the probe says so", context do
       zone = %{{"late.vpn.test", :a} => unquote(records)}
       {server, one, other} = hear(context, "room9.vpn.test", "late.vpn.test", zone)
       refute connect(one, other)
 
-      result = Beam.call(one, NativeGossip.Probe, :run, [other.name])
-      finding = Beam.call(one, NativeGossip.Probe, :finding, [result])
-      assert finding.code == :name_unresolved
-      assert finding.fix =~ ~r"VPN.*own name at its LAN address in /etc/hosts.*short names"
+      assert %{code: :name_unresolved, fix: fix} = probe(one, other)
+      assert fix =~ @both_cures
 
       bring_up_vpn(context)
       NameServer.put(server, %{{"late.vpn.test", :a} => [@vpn]})
@@ -102,74 +106,152 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
     assert dialled(one, other) == @vpn
   end
 
-  for {way, ours, hosts, delay} <- [
-        {"its address", "10.77.0.1", "", 0},
-        {"a slow DNS", "room9.lan.test", "", 600},
-        {"the DNS, despite Debian's line", "room9.lan.test", "127.0.1.1 room9.lan.test", 0},
-        {"another address in that subnet", "room9.other.test", "10.77.0.11 room9.other.test", 0}
+  for {place, address} <- [
+        {"a public address", {203, 0, 113, 80}},
+        {"another host of the LAN", {10, 77, 0, 80}},
+        {"the loopback", {127, 0, 0, 80}}
       ] do
-    test "a new host is dialled on the LAN if this node's name leads there by #{way}", context do
-      File.write!(context.hosts_file, unquote(hosts))
-      zone = %{{"room9.lan.test", :a} => [{10, 77, 0, 1}]}
-      {server, one, other} = hear(context, unquote(ours), "new.lan.test", zone)
-      NameServer.delay(server, unquote(delay))
+    test "a DNS name that leads to #{place} is only dialled there", context do
+      address = unquote(Macro.escape(address))
+      Lan.host(context.network, 80)
+      zone = %{{"room2.wild.test", :a} => [address]}
+      {_server, one, other} = hear(context, "room9.wild.test", "room2.wild.test", zone)
+      refute connect(one, other)
 
-      assert connect(one, other)
-      assert dialled(one, other) == @lan
+      finding = probe(one, other)
+      assert finding.facts.addresses == [address]
+      assert finding.fix =~ @both_cures
+      refute finding.fix =~ "private"
     end
   end
 
-  test "a stale record gives way if this node's name leads to the LAN, however slowly", context do
-    File.write!(context.hosts_file, "127.0.1.1 room9.test\n")
-    zone = %{{"stale.test", :a} => [{10, 99, 0, 2}], {"room9.test", :a} => [{10, 77, 0, 1}]}
-    {server, one, other} = hear(context, "room9.test", "stale.test", zone)
-    NameServer.delay(server, 600)
+  for {way, ours, hosts} <- [
+        {"its address", "10.77.0.1", ""},
+        {"its line in the hosts file", "room9.lan.test", "10.77.0.1 room9.lan.test"},
+        {"a line in the same subnet", "room9.lan.test", "10.77.0.11 room9.lan.test"}
+      ] do
+    test "a DNS name gives way to the LAN if this node's name leads there by #{way}", context do
+      File.write!(context.hosts_file, unquote(hosts))
+      {server, one, other} = hear(context, unquote(ours), "room2.lan.test", %{})
 
-    assert connect(one, other)
-    assert dialled(one, other) == @lan
+      for records <- [[], [{10, 99, 0, 2}], :silent] do
+        NameServer.put(server, %{{"room2.lan.test", :a} => records})
+        assert connect(one, other)
+        assert dialled(one, other) == @lan
+        Lan.disconnect([one, other])
+      end
+    end
   end
 
-  test "systemd-resolved's own answer for this host's name doesn't count", context do
-    folder = Path.join(context.tmp_dir, "run/systemd/resolve")
-    File.mkdir_p!(folder)
-    File.write!("#{folder}/stub-resolv.conf", "nameserver 127.0.0.53\n")
-    File.write!("#{folder}/resolv.conf", "nameserver 127.0.0.2\n")
+  test "this node's own name isn't looked up in the DNS, and opens no network by it", context do
+    File.write!(context.hosts_file, "127.0.1.1 room9.lan.test\n")
+    zone = %{{"room9.lan.test", :a} => [{10, 77, 0, 1}], {"room2.lan.test", :a} => [@vpn]}
+    {server, one, other} = hear(context, "room9.lan.test", "room2.lan.test", zone)
 
-    on_lan = %{{"room9.test", :a} => [{10, 77, 0, 1}]}
-    NameServer.listen(context.here, {127, 0, 0, 53}, on_lan)
-    upstream = NameServer.listen(context.here, {127, 0, 0, 2}, %{})
-
-    one =
-      context.here
-      |> Host.with_file("#{folder}/stub-resolv.conf", "/etc/resolv.conf")
-      |> Host.with_file(Path.join(context.tmp_dir, "run"), "/run")
-      |> start("room9.test", @only_listens)
-
-    other = start(context.there, "unknown.test", @only_listens)
-    await_heard(one, other)
     refute connect(one, other)
-
-    NameServer.put(upstream, on_lan)
-    assert connect(one, other)
+    assert NameServer.count(server, "room9.lan.test") == 0
   end
 
-  test "with the manual's line in the hosts file, long names need no name server", context do
-    line = Manual.block("docs/configuration.md", "/etc/hosts on kitchen")
-    File.write!(context.hosts_file, String.replace(line, "10.0.0.5", context.here.address))
-    zone = %{{"garage.example.com", :a} => :silent, {"kitchen.example.com", :a} => :silent}
-    {_server, one, other} = hear(context, "kitchen.example.com", "garage.example.com", zone)
-
-    assert connect(one, other)
-    assert dialled(one, other) == @lan
-  end
-
-  test "a name like kitchen.local counts as short, and this host may always be tried", context do
+  test "a name like room2.local counts as short, but room2.corp.local doesn't", context do
     {_server, one, other} = hear(context, "room9.vpn.test", "room2.Local", %{})
-    beside = Lan.beam(%{context.here | address: "unknown.vpn.test"}, name: "beside")
-    await_heard(one, Lan.child(beside, @only_listens))
+    full = start(Lan.host(context.network, 3), "room2.corp.local", @only_listens)
+    await_heard(one, full)
 
+    refute connect(one, full)
     assert connect(one, other)
-    assert connect(one, beside)
+  end
+
+  defp start_beside(context, one, host_name) do
+    beside = Lan.beam(%{context.here | address: host_name}, name: "beside", connect_all: false)
+    await_heard(one, Lan.child(beside, @only_listens))
+    beside
+  end
+
+  test "an address of this host may be tried, wherever the name leads", context do
+    File.write!(context.hosts_file, "100.64.0.3 listed.vpn.test\n")
+    zone = %{{"stale.vpn.test", :a} => [{100, 64, 0, 3}]}
+    {_server, here} = NameServer.start(context.here, context.tmp_dir, zone)
+    one = start(here, "room9.vpn.test", @only_listens)
+
+    # The first name is this node's own, and doesn't resolve.
+    for host_name <- ~w(room9.vpn.test stale.vpn.test listed.vpn.test) do
+      beside = start_beside(context, one, host_name)
+      assert connect(one, beside), host_name
+      Beam.stop(beside)
+    end
+  end
+
+  test "the probe, like the dial, tries nothing if a name that is needed fails", context do
+    {_server, here} = NameServer.start(context.here, context.tmp_dir, %{})
+    one = start(here, "room9.vpn.test", @only_listens)
+    beside = start_beside(context, one, "unknown.vpn.test")
+
+    refute connect(one, beside)
+    assert probe(one, beside).code == :name_unresolved
+  end
+
+  test "the doctor says that this node couldn't dial a peer that has dialled it", context do
+    File.write!(context.hosts_file, "")
+    Filter.clear(context.here)
+    {_server, one, other} = hear(context, "room9.vpn.test", "room2.vpn.test", %{})
+    Beam.call(other, NativeGossip.Otp, :add_host, [~c"room9.vpn.test", {10, 77, 0, 1}])
+    assert connect(other, one)
+
+    assert [%{code: :name_unresolved, seen: seen}] = Lan.doctor(one).findings
+    assert seen =~ ~s(:"app@room2.vpn.test" is connected, but this node couldn't dial it)
+  end
+
+  describe "with resolve: :any_network" do
+    for {kind, ours, theirs} <- [
+          {"an address", "100.64.0.9", "100.64.0.2"},
+          {"a name in the hosts file", "room9", "room2"},
+          {"a DNS name", "room9.vpn.test", "unknown.vpn.test"}
+        ] do
+      test "#{kind} gives way to the LAN, for the probe too", context do
+        {_server, one, other} = hear(context, unquote(ours), unquote(theirs), %{}, @any_network)
+        assert probe(one, other).code == :reachable
+        assert connect(one, other)
+        assert dialled(one, other) == @lan
+      end
+    end
+
+    test "every topology with resolve must have it, and it outlasts them", context do
+      {_server, one, other} = hear(context, "room9.test", "room2.test", %{}, @any_network)
+      applies? = fn -> Beam.call(one, NativeGossip.Resolve.AnyNetwork, :applies?, []) end
+
+      Lan.join(one, port: 4001)
+      assert applies?.()
+      :ok = Beam.call(one, Inside, :stop_cluster, [])
+
+      config = [secret: "the secret of this test", resolve: true, port: 4002]
+      topologies = [second: [strategy: NativeGossip.Strategy, config: config]]
+      :ok = Beam.call(one, Inside, :start_cluster, [topologies])
+      refute connect(one, other)
+      :ok = Beam.call(one, Inside, :stop_cluster, [])
+      assert connect(one, other)
+
+      :ok = Beam.call(one, Inside, :stop_application, [])
+      Lan.child(one, @only_listens ++ @any_network)
+
+      :ok = Beam.call(one, Inside, :stop_application, [])
+      assert applies?.()
+    end
+
+    test "the manual's child needs no DNS, and the doctor outside a node agrees", context do
+      block = Manual.block("docs/configuration.md", "the child, outside a VPN")
+      {[{NativeGossip, options}], _binding} = Code.eval_string("[#{block}]")
+      child = Keyword.put(options, :secret, "the secret of this test")
+
+      Filter.clear(context.here)
+      {_server, here} = NameServer.start(context.here, context.tmp_dir, %{})
+      Mesh.await([start(here, "room9.test", child), start(context.there, "room2.test", child)])
+
+      outside = Lan.beam(here, name: nil)
+      assert Lan.doctor(outside, child: child).findings == []
+
+      default = Keyword.delete(child, :resolve)
+      assert [%{code: :name_unresolved} | _] = Lan.doctor(outside, child: default).findings
+    end
   end
 
   test "the doctor outside a node judges by the name of the node beside it", context do

@@ -17,6 +17,7 @@ defmodule NativeGossip.Options.TextValuesTest do
           {:broadcast_only, "true", true},
           {:broadcast_only, "FALSE\r\n", false},
           {:resolve, "1", true},
+          {:resolve, ":Any_Network\n", :any_network},
           {:authentication, "required", :required},
           {:authentication, ":required", :required},
           {:multicast_if, "all\n", :all},
@@ -166,6 +167,8 @@ defmodule NativeGossip.Options.TextValuesTest do
   end
 
   test "resolve needs a secret" do
-    assert_raise ArgumentError, ~r/:resolve .* a secret/, fn -> warnings(resolve: true) end
+    for value <- [true, :any_network] do
+      assert_raise ArgumentError, ~r/:resolve .* a secret/, fn -> warnings(resolve: value) end
+    end
   end
 end

@@ -3,11 +3,12 @@ defmodule NativeGossip.Diagnosis.Probe.Dialling do
   # The settings with which this node dials others. A probe has to use the same ones.
 
   alias NativeGossip.{Native, Otp}
+  alias NativeGossip.Resolve.AnyNetwork
   alias NativeGossip.Topology.Distribution
   alias NativeGossip.Util.{Address, Deadline}
 
   @enforce_keys [:ours, :domain, :allowed, :connected, :carrier, :epmd, :epmd_port]
-  defstruct @enforce_keys ++ [heard: nil]
+  defstruct @enforce_keys ++ [heard: nil, any_network?: false]
 
   @typedoc """
     * `ours`, `domain`: the name of this node, and whether it is short or long. Both are nil if it
@@ -16,6 +17,7 @@ defmodule NativeGossip.Diagnosis.Probe.Dialling do
     * `epmd`: the module that finds nodes
     * `heard`: the addresses and the port in the other node's heartbeats, if a doctor without a
       topology received them
+    * `any_network?`: whether `resolve: :any_network` applies
   """
   @type t :: %__MODULE__{
           ours: node | nil,
@@ -25,7 +27,8 @@ defmodule NativeGossip.Diagnosis.Probe.Dialling do
           carrier: {Address.family(), :tcp | :tls | :other},
           epmd: module,
           epmd_port: :inet.port_number(),
-          heard: Native.place() | nil
+          heard: Native.place() | nil,
+          any_network?: boolean
         }
 
   @doc """
@@ -45,7 +48,8 @@ defmodule NativeGossip.Diagnosis.Probe.Dialling do
       connected: Node.list(:connected),
       carrier: Distribution.carrier(),
       epmd: Otp.epmd_module(),
-      epmd_port: epmd_port()
+      epmd_port: epmd_port(),
+      any_network?: AnyNetwork.applies?()
     }
   end
 

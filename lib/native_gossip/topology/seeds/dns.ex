@@ -56,15 +56,6 @@ defmodule NativeGossip.Topology.Seeds.Dns do
     match?({:ok, _records}, Deadline.first(searches, 0, timeout))
   end
 
-  @doc "The addresses that the name server has for a name. The options are those of `:inet_res`."
-  @spec from_name_server(String.t(), Address.family(), keyword) :: [:inet.ip_address()]
-  def from_name_server(name, family, options) do
-    name
-    |> candidates()
-    |> Stream.map(&records(ask(&1, address_type(family), options)))
-    |> Enum.find([], &(&1 != []))
-  end
-
   defp address_type(:inet), do: :a
   defp address_type(:inet6), do: :aaaa
 
@@ -159,7 +150,14 @@ defmodule NativeGossip.Topology.Seeds.Dns do
   # too. So this function avoids it, and takes the same steps itself: first the hosts file, then
   # the DNS.
   defp of_target(target, family) do
-    with [] <- HostsFile.addresses(target, family), do: from_name_server(target, family, [])
+    with [] <- HostsFile.addresses(target, family), do: from_name_server(target, family)
+  end
+
+  defp from_name_server(name, family) do
+    name
+    |> candidates()
+    |> Stream.map(&records(ask(&1, address_type(family), [])))
+    |> Enum.find([], &(&1 != []))
   end
 
   # Sends one query, without using a cache. After a SERVFAIL, the query moves on without a pause,

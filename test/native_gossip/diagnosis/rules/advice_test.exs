@@ -27,6 +27,7 @@ defmodule NativeGossip.Diagnosis.Rules.AdviceTest do
           setup_of(multicast_addr: "10.0.0.255"),
           child(secret: nil),
           child(secret: @secret),
+          child(secret: @secret, resolve: :any_network),
           child(secret: @secret, seeds: "10.0.0.6", port: 4000)
         ],
         vm <- [

@@ -1,0 +1,76 @@
+defmodule NativeGossip.Cluster.Resolve.SelectionTest do
+  @moduledoc """
+  Host 1 has the greater name, so its pending dial would shut out that of host 2. Only host 2 can
+  resolve the other's name.
+  """
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Beam, Lan}
+  alias NativeGossip.Dev.Network.Host
+  alias NativeGossip.Resolve.{Selection, Target}
+  alias NativeGossip.Test.{Global, NameServer}
+
+  @moduletag :tmp_dir
+
+  @only_listens [connect: {:erlang, :is_atom, []}, heartbeat_interval: 200]
+
+  setup %{network: network, tmp_dir: folder} do
+    # Neither line counts, so host 1 needs the other's name.
+    file = Path.join(folder, "hosts")
+    File.write!(file, "127.0.1.1 room9.test\n10.99.0.1 room9.test\n")
+    here = Host.with_hosts_file(Lan.host(network, 1), file)
+    {server, here} = NameServer.start(here, folder, %{})
+    one = here |> Lan.room(host_name: "room9.test") |> Lan.child(@only_listens)
+
+    other =
+      network |> Lan.host(2) |> Lan.room(host_name: "room2.test") |> Lan.child(@only_listens)
+
+    Beam.call(other, NativeGossip.Otp, :add_host, [~c"room9.test", {10, 77, 0, 1}])
+    Await.until("it is announced", fn -> Lan.status(one).counters.announced end, &(&1 > 0))
+    %{server: server, one: one, other: other}
+  end
+
+  defp start_dial(%{server: server, one: one, other: other}) do
+    Beam.call(one, :erlang, :spawn, [Node, :connect, [other.name]])
+    Await.until("it asks", fn -> NameServer.count(server, "room2.test") end, &(&1 > 0))
+  end
+
+  test "a dial that waits for an unknown name doesn't shut out the peer's", context do
+    NameServer.delay(context.server, 500)
+    start_dial(context)
+    assert Beam.call(context.other, Node, :connect, [context.one.name])
+  end
+
+  test "net_kernel doesn't wait for a resolver that never answers", %{one: one} do
+    dials = """
+    _starts_the_resolver = :inet.getaddr(~c"room9", :inet)
+    :sys.suspend(:inet_gethost_native)
+    :sys.suspend(:net_kernel)
+    for n <- 1..16, do: send({:any, :"app@gone\#{n}.test"}, :hello)
+    :sys.resume(:net_kernel)
+
+    # Sixteen whole waits would take 48 s.
+    :sys.get_state(:net_kernel, 30_000)
+    :answered
+    """
+
+    assert {:answered, _binding} = Beam.call(one, Code, :eval_string, [dials])
+  end
+
+  # This takes the step outside net_kernel, as OTP 28 does.
+  test "a name that fails gets a second try, but only if global expects the peer", context do
+    %{one: one, other: other, server: server} = context
+    target = Beam.call(one, Target, :new, ["app", "room2.test", :inet])
+
+    lookups = fn ->
+      before = NameServer.count(server, "room2.test")
+      assert Beam.call(one, Selection, :check, [target]) == {:error, :nxdomain}
+      NameServer.count(server, "room2.test") - before
+    end
+
+    assert lookups.() == 1
+    Global.connect(other, one)
+    Global.await_sync([one, other])
+    assert lookups.() == 2
+  end
+end
