@@ -19,7 +19,7 @@ defmodule NativeGossip.Dev.ReleasingTest do
   end
 
   test "tests depend on this checkout, whatever source the README names" do
-    for source <- [~s(path: "../native_gossip"), ~s("~> 0.8")] do
+    for source <- [~s(path: "../native_gossip"), ~s("~> 0.9")] do
       code = Deployment.from_checkout("{:native_gossip, #{source}}\n")
       assert Code.eval_string(code) == {{:native_gossip, path: File.cwd!()}, []}
     end
