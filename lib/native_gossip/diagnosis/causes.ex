@@ -19,7 +19,8 @@ defmodule NativeGossip.Diagnosis.Causes do
       node connects
     * `:ending`: the reason of the last :nodedown
     * `:global`: true if `global` logged that it disconnected the node
-    * `:unreached`: true if `global` logged that it failed to connect to the node
+    * `:unreached`: true if `global` logged that a dial of its own to the node has failed. That is
+      unrelated to `:unreachable`, which is about the strategy's attempts
     * `:unreachable`, `:unstable`: the result of the last probe for that problem
   """
   @type kind :: :attempt | :ending | :global | :unreached | :unreachable | :unstable

@@ -27,25 +27,40 @@ defmodule NativeGossip.Diagnosis.Introductions do
 
   # An exchange can take many seconds if it waits behind another new node's dial.
   defp upcoming do
-    ask = fn ->
-      for %{exchanges: exchanges} <- [Global.view(node())],
-          peer <- Node.list(),
-          exchanges[peer] != :done and Global.takes_part?(peer),
-          other <- Global.peers(peer),
-          do: other
-    end
+    with {:error, _unknown} <- Deadline.within(@question_ms, &ask_unfinished_peers/0), do: []
+  end
 
-    with {:error, _unknown} <- Deadline.within(@question_ms, ask), do: []
+  defp ask_unfinished_peers do
+    case Global.view(node()) do
+      nil ->
+        []
+
+      %{exchanges: exchanges} ->
+        for peer <- Node.list(),
+            exchanges[peer] != :done and Global.takes_part?(peer),
+            other <- Global.peers(peer),
+            do: other
+    end
   end
 
   # After a failed dial, `global` forgets the node until a peer introduces it again. Its reports
   # can't show whether that node is still there, since a cut is reported just like a crash.
   defp failed do
+    # This node's own failures are only in the log, from which `Causes` has them. The failures of
+    # other nodes to reach this one are in `global`'s table.
+    failed_here = Causes.nodes(:unreached, @failure_ms)
     failed_there = for loss <- losses(@failure_ms), loss.lost == node(), do: loss.reporter
-    failed = unconnected(Causes.nodes(:unreached, @failure_ms) ++ failed_there)
     just_cut = Causes.nodes(:unreached, @cut_ms) ++ names(Enum.map(losses(@cut_ms), & &1.lost))
 
-    Enum.filter(failed, &(&1 in just_cut or not Hearsay.gone?(&1)))
+    failed = unconnected(failed_here ++ failed_there)
+    failed -- gone(failed -- just_cut)
+  end
+
+  # A frozen peer delays the answer for each node, so all are asked about at once.
+  defp gone(names) do
+    options = [max_concurrency: length(names) + 1, timeout: :infinity]
+    answers = Task.async_stream(names, &Hearsay.gone?/1, options)
+    for {name, {:ok, true}} <- Enum.zip(names, answers), do: name
   end
 
   defp losses(max_age_ms), do: Enum.filter(Global.losses(), &(&1.age_ms <= max_age_ms))

@@ -40,7 +40,14 @@ defmodule NativeGossip.Resolve.Hearsay do
       match?({:ok, _peer}, Deadline.first(denials, @peer_head_start, @round_timeout))
   end
 
-  defp answer_of(peer, node), do: :rpc.call(peer, NativeGossip.Topology.Hearsay, :tell, [node])
+  defp answer_of(peer, node), do: call(peer, NativeGossip.Topology.Hearsay, :tell, [node])
+
+  # A peer may have left while the question waited for its turn. Calling it would then dial it.
+  defp call(peer, module, function, arguments) do
+    if peer in Node.list(),
+      do: :rpc.call(peer, module, function, arguments),
+      else: {:badrpc, :nodedown}
+  end
 
   defp ask_peer(peer, node, try_place) do
     case answer_of(peer, node) do
@@ -91,7 +98,7 @@ defmodule NativeGossip.Resolve.Hearsay do
     {name, _host} = NodeName.split(node)
 
     ask = fn ->
-      :erpc.call(node, :erl_epmd, :port_please, [String.to_charlist(name), {127, 0, 0, 1}])
+      call(node, :erl_epmd, :port_please, [String.to_charlist(name), {127, 0, 0, 1}])
     end
 
     case Deadline.within(@port_timeout, ask) do
