@@ -14,12 +14,16 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   # the process that handles packets.
   @pause 200
 
+  # In ms. A visible script that ends while `global` dials it counts as missing for 2 s (see
+  # `Introductions`), and must not fail the check.
+  @default_timeout 3_000
+
   # In ms. The application controller doesn't answer while it stops an application.
   @controller_timeout 1_000
 
   @spec run!(application :: atom, keyword) :: :ok
   def run!(application, options) when is_atom(application) do
-    schema = [topology: Arguments.topology(), timeout: Arguments.timeout(1_000)]
+    schema = [topology: Arguments.topology(), timeout: Arguments.timeout(@default_timeout)]
     options = Arguments.validate!(options, schema, "NativeGossip.check!/2")
     retry!(application, options.topology, Clock.now() + options.timeout)
   end

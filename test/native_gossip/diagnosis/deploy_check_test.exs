@@ -29,6 +29,16 @@ defmodule NativeGossip.Diagnosis.DeployCheckTest do
     assert check(a, :logger) == :ok
   end
 
+  @tag :slow
+  test "by default, it outlasts the time for which a short job counts as missing", context do
+    %{a: a, b: b} = context
+    Enum.each([a, b], &Lan.join(&1, context.config))
+    assert check(a, :logger, timeout: 60_000) == :ok
+
+    Beam.call(a, NativeGossip.Diagnosis.Causes, :put, ["job@h", :unreached, true])
+    assert check(a, :logger, []) == :ok
+  end
+
   test "it fails with a wrong secret, although the nodes are connected",
        %{a: a, b: b} = context do
     Lan.join(a, [secret: "the secret of this test"] ++ context.config)
