@@ -17,6 +17,13 @@ defmodule NativeGossip.Output.Findings.Caveats do
   def in_rounds,
     do: ~S|To avoid a split, follow "Changing a running cluster" in the manual|
 
+  @doc "The safe way to stop withholding a generated cookie, since another one splits a cluster."
+  @spec add_secret() :: String.t()
+  def add_secret do
+    "If it belongs to this cluster, add a secret, with seal: false first " <>
+      ~S|(see "Changing a running cluster" in the manual)|
+  end
+
   @doc """
   For a setting that differs between two nodes. Both nodes report the mismatch, so the log of the
   misconfigured node names every healthy node, and the user might change those instead.

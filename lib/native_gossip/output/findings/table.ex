@@ -133,8 +133,7 @@ defmodule NativeGossip.Output.Findings.Table do
     {:cookie_generated, :warning, [],
      "this node doesn't dial {node}, because that name may lead to a host that could crack " <>
        "the cookie that Erlang has generated",
-     "If it belongs to this cluster, add a secret, with seal: false first, or pass a cookie " <>
-       "of your own with --cookie. #{in_rounds()}"},
+     "#{add_secret()}. Or pass a cookie of your own with --cookie. #{splits()}"},
     {:name_form, :warning, [], "this node uses {domain}, and {host} isn't such a name",
      @same_kind},
     {:not_allowed_here, :warning, [], "it isn't on this node's :net_kernel.allow/1 list",

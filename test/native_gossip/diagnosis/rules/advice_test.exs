@@ -117,6 +117,12 @@ defmodule NativeGossip.Diagnosis.Rules.AdviceTest do
     assert Enum.reject(risky, &(&1 =~ "split")) == []
   end
 
+  test "all advice about a generated cookie says that another one splits the cluster", context do
+    wordings = for {_setup, :cookie_generated, fix} <- context.all, uniq: true, do: fix
+    assert wordings != []
+    assert Enum.reject(wordings, &(&1 =~ ~r/cookie[^.]*\. That change splits a running/i)) == []
+  end
+
   test "advice that opens the UDP port names the TCP ports first, and the real port",
        %{all: all} do
     opening = for {setup, code, fix} <- all, fix =~ ~r/open.*UDP/i, do: {setup, code, fix}
