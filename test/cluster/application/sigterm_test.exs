@@ -150,6 +150,15 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     end
   end
 
+  test "a paused peer gets 8 s, even if down_after is shorter", context do
+    hosts = Enum.map(1..2, &Lan.host(context.network, &1))
+    [one, peer] = hold_stopping(hosts, child(down_after: 6_000), [])
+    OsProcess.freeze(peer.os_pid)
+    on_exit(fn -> OsProcess.kill(peer.os_pid) end)
+    Load.flood(one, peer)
+    assert Await.until("it has a timeout", fn -> timeout_ms(one, peer) end, &(&1 > 0)) == 8_000
+  end
+
   test "stopping only a topology gives no timeout to a healthy connection", context do
     [one, peer] = start(Enum.map(1..2, &Lan.host(context.network, &1)), :tcp, context.tmp_dir)
     :ok = Beam.call(one, Inside, :stop_application, [])
