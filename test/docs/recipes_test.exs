@@ -216,6 +216,32 @@ defmodule NativeGossip.Docs.RecipesTest do
     end
   end
 
+  describe "the loop around the check" do
+    @describetag skip: Requirement.unix()
+
+    # Each try takes 10 s of a simulated clock. The check passes from this second on.
+    defp retry(folder, ready_at) do
+      Shell.stand_in(folder, "date", "cat clock")
+      Shell.stand_in(folder, "sleep", "")
+
+      Shell.stand_in(folder, "my_app", """
+      echo $(($(cat clock) + 10)) >next && mv next clock
+      [ "$*" = 'rpc NativeGossip.check!(:my_app)' ] && [ "$(cat clock)" -ge #{ready_at} ]
+      """)
+
+      loop = String.replace(Manual.block(@deploying, "in a script"), "bin/my_app", "my_app")
+      Shell.run(folder, "echo 1000 >clock\n#{loop}echo $? after $(($(cat clock) - 1000)) s")
+    end
+
+    test "ends as soon as the check passes", %{tmp_dir: folder} do
+      assert retry(folder, 1_080) == {"0 after 80 s\n", 0}
+    end
+
+    test "fails after 90 s, and leaves the shell open", %{tmp_dir: folder} do
+      assert retry(folder, 2_000) == {"1 after 90 s\n", 0}
+    end
+  end
+
   test "RELEASE_TMP is set up before the deploy, which stops the running node" do
     assert File.read!(@deploying) =~ ~r/# with RELEASE_TMP.*# for each deploy, on each host/s
   end

@@ -21,14 +21,14 @@ defmodule NativeGossip.Cluster.Resolve.HostsFileTest do
   defp await_warning(beam, code),
     do: Await.until("it warns", fn -> Lan.warnings(beam) end, &(code in &1))
 
-  test "not the guard of a generated cookie", context do
+  test "the guard of a generated cookie doesn't make OTP load the hosts file", context do
     beam = Lan.room(context.here, cookie: nil, env: [{"HOME", context.tmp_dir}])
     for node <- [beam, Lan.room(context.there)], do: Lan.join(node, [])
     await_warning(beam, :cookie_generated)
     assert loaded(beam) == []
   end
 
-  test "not a dial or a probe", context do
+  test "a dial or a probe doesn't make OTP load the hosts file", context do
     only_listens = [connect: {:erlang, :is_atom, []}]
     beam = Lan.child(Lan.room(context.here))
     Lan.child(Lan.room(context.there), only_listens)
@@ -36,7 +36,8 @@ defmodule NativeGossip.Cluster.Resolve.HostsFileTest do
     assert loaded(beam) == []
   end
 
-  test "not the target of an SRV record, or a host that the map's task adds", context do
+  test "an SRV target, or a host that the map's task adds, doesn't make OTP load the hosts file",
+       context do
     zone = %{{"app.test", :srv} => [{0, 0, 8080, ~c"room2"}]}
     {_server, here} = NameServer.start(context.here, context.tmp_dir, zone)
     beam = Lan.beam(here, name: nil)

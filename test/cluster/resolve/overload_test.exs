@@ -35,7 +35,8 @@ defmodule NativeGossip.Cluster.Resolve.OverloadTest do
   end
 
   @tag :tmp_dir
-  test "nor does that of a long name, if the hosts file has either node's name", context do
+  test "with either full host name in the hosts file, a dial needs no process of normal priority",
+       context do
     file = Path.join(context.tmp_dir, "hosts")
     File.write!(file, "")
     here = Host.with_hosts_file(Lan.host(context.network, 1), file)
