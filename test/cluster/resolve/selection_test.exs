@@ -57,6 +57,17 @@ defmodule NativeGossip.Cluster.Resolve.SelectionTest do
     assert {:answered, _binding} = Beam.call(one, Code, :eval_string, [dials])
   end
 
+  test "net_kernel survives a module that a hot upgrade has replaced under it", context do
+    other_version = """
+    Code.put_compiler_option(:ignore_module_conflict, true)
+    defmodule NativeGossip.Resolve.Lookup, do: def(needed?(:another_type), do: true)
+    """
+
+    Beam.call(context.one, Code, :eval_string, [other_version])
+    NameServer.put(context.server, %{{"room2.test", :a} => [{10, 77, 0, 2}]})
+    assert Beam.call(context.one, Node, :connect, [context.other.name])
+  end
+
   # This takes the step outside net_kernel, as OTP 28 does.
   test "a name that fails gets a second try, but only if global expects the peer", context do
     %{one: one, other: other, server: server} = context
