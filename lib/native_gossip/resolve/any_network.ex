@@ -4,7 +4,7 @@ defmodule NativeGossip.Resolve.AnyNetwork do
   # all topologies with `resolve` must have that value.
   #
   # They are counted when one of them starts, and a persistent term keeps the result. So it
-  # outlasts them, as `resolve` does, and a dial needn't list them.
+  # outlasts them, as `resolve` does, and a dial only has to list them while they disagree.
 
   alias NativeGossip.Topology.Directory
 
@@ -14,18 +14,18 @@ defmodule NativeGossip.Resolve.AnyNetwork do
       :all -> true
       :none -> false
       # Those without the value may have stopped since.
-      :some -> count() == :all
+      :some -> update() == :all
     end
   end
 
   @doc "Counts the topologies again. Call it once a new one with `resolve` is in `Directory`."
-  @spec update() :: :ok
+  @spec update() :: :all | :some | :none
   def update do
     result = count()
     :persistent_term.put(__MODULE__, result)
 
-    # Of two topologies that start at the same time, the later count may have been stored first.
-    if count() == result, do: :ok, else: update()
+    # Another process may have stored a newer count just before this one was stored.
+    if count() == result, do: result, else: update()
   end
 
   defp count do

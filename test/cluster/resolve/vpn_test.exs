@@ -231,9 +231,6 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
       assert connect(one, other)
 
       :ok = Beam.call(one, Inside, :stop_application, [])
-      Lan.child(one, @only_listens ++ @any_network)
-
-      :ok = Beam.call(one, Inside, :stop_application, [])
       assert applies?.()
     end
 
