@@ -159,6 +159,22 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     assert Await.until("it has a timeout", fn -> timeout_ms(one, peer) end, &(&1 > 0)) == 8_000
   end
 
+  test "a paused peer gets 8 s, even if -shutdown_time is shorter", context do
+    start = &(context.network |> Lan.host(&1) |> Lan.room(args: ~w(-shutdown_time 2000)))
+    [one, peer] = beams = Enum.map(1..2, &Lan.child(start.(&1)))
+    Mesh.await(beams)
+
+    # A VM that really stopped would be killed before the test could look.
+    sender = Beam.call(one, NativeGossip.Topology.Distribution, :senders, [])[peer.name]
+    socket = Beam.call(one, NativeGossip.Otp, :socket, [sender])
+    :ok = Beam.call(one, NativeGossip.Repair.ExitWatch, :cover_shutdown_time, [[socket]])
+
+    OsProcess.freeze(peer.os_pid)
+    on_exit(fn -> OsProcess.kill(peer.os_pid) end)
+    Load.flood(one, peer)
+    assert Await.until("it has a timeout", fn -> timeout_ms(one, peer) end, &(&1 > 0)) == 8_000
+  end
+
   test "stopping only a topology gives no timeout to a healthy connection", context do
     [one, peer] = start(Enum.map(1..2, &Lan.host(context.network, &1)), :tcp, context.tmp_dir)
     :ok = Beam.call(one, Inside, :stop_application, [])

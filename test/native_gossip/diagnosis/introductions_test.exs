@@ -88,6 +88,9 @@ defmodule NativeGossip.Diagnosis.IntroductionsTest do
     [a | peers] = for name <- ~w(a b c), do: beam(epmd, name, ~w(-connect_all false))
     for peer <- peers, do: assert(Beam.call(a, Node, :connect, [peer.name]))
 
+    # A first answer has to load the code, and the other peer would be asked meanwhile.
+    Beam.call_all(peers, NativeGossip.Topology.Hearsay, :tell, ["#{a.name}"])
+
     # The first answer ends all connections, and doesn't satisfy the asker.
     ask = """
     :net_kernel.monitor_nodes(true)
