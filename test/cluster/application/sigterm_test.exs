@@ -150,13 +150,17 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     end
   end
 
-  test "a paused peer gets 8 s, even if down_after is shorter", context do
-    hosts = Enum.map(1..2, &Lan.host(context.network, &1))
-    [one, peer] = hold_stopping(hosts, child(down_after: 6_000), [])
+  defp timeout_once_paused(one, peer) do
     OsProcess.freeze(peer.os_pid)
     on_exit(fn -> OsProcess.kill(peer.os_pid) end)
     Load.flood(one, peer)
-    assert Await.until("it has a timeout", fn -> timeout_ms(one, peer) end, &(&1 > 0)) == 8_000
+    Await.until("it has a timeout", fn -> timeout_ms(one, peer) end, &(&1 > 0))
+  end
+
+  test "a paused peer gets 8 s, even if down_after is shorter", context do
+    hosts = Enum.map(1..2, &Lan.host(context.network, &1))
+    [one, peer] = hold_stopping(hosts, child(down_after: 6_000), [])
+    assert timeout_once_paused(one, peer) == 8_000
   end
 
   test "a paused peer gets 8 s, even if -shutdown_time is shorter", context do
@@ -169,10 +173,7 @@ defmodule NativeGossip.Cluster.Application.SigtermTest.Healthy do
     socket = Beam.call(one, NativeGossip.Otp, :socket, [sender])
     :ok = Beam.call(one, NativeGossip.Repair.ExitWatch, :cover_shutdown_time, [[socket]])
 
-    OsProcess.freeze(peer.os_pid)
-    on_exit(fn -> OsProcess.kill(peer.os_pid) end)
-    Load.flood(one, peer)
-    assert Await.until("it has a timeout", fn -> timeout_ms(one, peer) end, &(&1 > 0)) == 8_000
+    assert timeout_once_paused(one, peer) == 8_000
   end
 
   test "stopping only a topology gives no timeout to a healthy connection", context do
