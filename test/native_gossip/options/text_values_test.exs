@@ -166,6 +166,14 @@ defmodule NativeGossip.Options.TextValuesTest do
     end
   end
 
+  test "the stock strategy's way to only dial known nodes stops the start, and leads to allow" do
+    for zero <- [0, "0", ~s("0"\n)] do
+      assert_raise ArgumentError, ~r/:max_new_node_names .* option allow/, fn ->
+        warnings(max_new_node_names: zero)
+      end
+    end
+  end
+
   test "resolve needs a secret" do
     for value <- [true, :any_network] do
       assert_raise ArgumentError, ~r/:resolve .* a secret/, fn -> warnings(resolve: value) end
