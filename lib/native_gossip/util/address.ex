@@ -67,8 +67,8 @@ defmodule NativeGossip.Util.Address do
       [true, false, false, false]
   """
   @spec only_loopback?(interfaces :: term) :: boolean
-  def only_loopback?(interfaces) when length(interfaces) > 0,
-    do: Enum.all?(interfaces, &loopback_interface?/1)
+  def only_loopback?([_ | _] = interfaces),
+    do: not List.improper?(interfaces) and Enum.all?(interfaces, &loopback_interface?/1)
 
   def only_loopback?(_all_default_or_invalid), do: false
 
