@@ -125,16 +125,17 @@ defmodule NativeGossip.Docs.RecipesTest do
 
     test "a second set-up keeps what was added to the env file", %{tmp_dir: folder} do
       Shell.run!(folder, on_host(@deploying, "once on each host"))
-      Shell.run!(folder, on_host(@encryption, "once on each host"))
+      Shell.run!(folder, "rm cluster.pem; echo added=2 >>opt/my_app.env")
       assert Shell.run!(folder, "ls") == "opt\n"
 
       File.write!("#{folder}/my_app.env", "another")
       printed = Shell.run!(folder, on_host(@deploying, "once on each host"))
-      assert File.read!("#{folder}/opt/my_app.env") =~ ~r/secret.*CLUSTER_PEM/s
+      assert File.read!("#{folder}/opt/my_app.env") == "secret=1\nadded=2\n"
       assert printed =~ "Keeping"
     end
 
-    test "TLS makes no env file that lacks the secret", %{tmp_dir: folder} do
+    test "the PEM file stays if the service isn't set up", %{tmp_dir: folder} do
+      File.rmdir!("#{folder}/opt")
       assert_harmless_failure(folder, on_host(@encryption, "once on each host"))
     end
 
@@ -145,7 +146,7 @@ defmodule NativeGossip.Docs.RecipesTest do
       block = on_host(@encryption, "once on each host")
       Shell.run!(folder, on_host(@deploying, "once on each host") <> block)
       Shell.run!(folder, "echo new key >cluster.pem\n" <> block)
-      assert Shell.run!(folder, ~S(. opt/my_app.env; cat "$CLUSTER_PEM")) == "new key\n"
+      assert Shell.run!(folder, "cat opt/cluster.pem; ls") == "new key\nopt\n"
     end
 
     test "a failed deploy leaves no folder to go back to", %{tmp_dir: folder} do
@@ -307,6 +308,18 @@ defmodule NativeGossip.Docs.RecipesTest do
   test "the command for the version of ssl needs no project", %{tmp_dir: folder} do
     [command] = Regex.run(~r/`\Kelixir -e [^`]+/, File.read!(@encryption))
     assert Shell.run!(folder, command) =~ ~r/^\d+(\.\d+)+$/m
+  end
+
+  # From OTP 28.5.0.11 and 29.2.1 on, Erlang doesn't evaluate it, and the node would die.
+  test "tls.conf is a plain term, with the path at which each recipe puts the PEM file",
+       %{tmp_dir: folder} do
+    File.write!("#{folder}/tls.conf", Manual.block(@encryption, "rel/overlays/tls.conf"))
+    assert {:ok, [[server: server, client: client]]} = :file.consult("#{folder}/tls.conf")
+    paths = for side <- [server, client], key <- [:certfile, :cacertfile], do: "#{side[key]}"
+    assert [path] = Enum.uniq(paths)
+
+    places = ~r/(?:^install .* cluster\.pem|target:|mountPath:) \K[^ ,}]+/m
+    assert Regex.scan(places, File.read!(@encryption)) == [[path], [path], [path]]
   end
 
   test "Docker sees neither local builds nor secrets" do

@@ -37,7 +37,7 @@ defmodule NativeGossip.Dev.Network.Host do
   @doc "The same host, whose programs see a file in place of another."
   @spec with_file(t, Path.t(), replaced :: Path.t()) :: t
   def with_file(host, file, replaced) do
-    bind = ~s(mount --bind "$0" #{replaced} && exec "$@")
+    bind = ~s(mount --bind "$0" '#{replaced}' && exec "$@")
     %{host | enter: host.enter ++ ["unshare", "--mount", "sh", "-c", bind, file]}
   end
 end
