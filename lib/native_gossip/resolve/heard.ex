@@ -23,8 +23,8 @@ defmodule NativeGossip.Resolve.Heard do
   defp rank(place), do: {place.gone, place.addresses == []}
 
   @doc """
-  The node's place, or nil if it isn't heard. A node that has left or was lost counts as unheard,
-  because it may come back elsewhere.
+  The node's place, or nil if it isn't heard. Unlike `find/1`, this also returns nil for a node
+  that has left or was lost, because that may come back elsewhere.
   """
   @spec current_place(Target.t()) :: Native.place() | nil
   def current_place(target) do

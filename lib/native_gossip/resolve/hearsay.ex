@@ -76,7 +76,7 @@ defmodule NativeGossip.Resolve.Hearsay do
   def tell(name) do
     node = Enum.find(Node.list(), &(Atom.to_string(&1) == name))
 
-    case {current_place(name), connection_addresses(node)} do
+    case {heard_by_any_topology(name), connection_addresses(node)} do
       {nil, []} -> nil
       {nil, addresses} -> {addresses, listening_port(node)}
       {place, addresses} -> {Enum.uniq(place.addresses ++ addresses), place.port}
@@ -86,7 +86,8 @@ defmodule NativeGossip.Resolve.Hearsay do
   defp connection_addresses(nil), do: []
   defp connection_addresses(node), do: List.wrap(Distribution.remote_address(node))
 
-  defp current_place(name) do
+  # A topology without `resolve` counts too, because the node that asks does the dialling.
+  defp heard_by_any_topology(name) do
     Directory.all()
     |> Enum.map(&Native.place(&1.native, name))
     |> Enum.find(&match?(%{gone: false}, &1))

@@ -129,11 +129,11 @@ defmodule NativeGossip.Topology.Seeds.Dns do
   # Asks in up to three ways, one after another: the first name server over UDP, then over TCP,
   # and then all name servers as usual.
   #
-  # The reason is that OTP 28.4.2 treats a truncated answer as an error, and seven long names are
-  # enough to truncate one. Later patches fix that (erlang/otp#11247), but the affected releases
-  # never retry over TCP. They ask the next server instead, which may not know the zone. So we try
-  # TCP ourselves before the other servers. `:inet_res` lets a TCP query wait for five times its
-  # `timeout`.
+  # The reason is that some releases of OTP treat a truncated answer as an error, and seven long
+  # names are enough to truncate one. That began with 26.2.5.19, 27.3.4.10, 28.4.2 and 29.0, and
+  # later patches fix it (erlang/otp#11247). The affected releases never retry over TCP. They ask
+  # the next server instead, which may not know the zone. So we try TCP ourselves before the other
+  # servers. `:inet_res` lets a TCP query wait for five times its `timeout`.
   defp srv_records(name) do
     ways = [Otp.first_name_server(), [usevc: true, timeout: 100], []]
     queries = for options <- Enum.uniq(ways), do: fn -> ask(name, :srv, options) end
