@@ -22,6 +22,21 @@ defmodule NativeGossip.Docs.ConfigFilesTest do
     end
   end
 
+  test "the snippet for two secrets gives a valid option, also if the second has no value" do
+    code = NativeGossip.Test.Manual.block("docs/changing.md", "two secrets")
+
+    for {variables, secrets} <- [
+          {%{"GOSSIP_SECRET" => "a", "GOSSIP_SECRET_2" => "b"}, ["a", "b"]},
+          {%{"GOSSIP_SECRET" => "a", "GOSSIP_SECRET_2" => ""}, ["a"]},
+          {%{"GOSSIP_SECRET" => "a"}, ["a"]},
+          {%{}, []}
+        ] do
+      code = String.replace(code, "System.get_env(", "Map.get(variables, ")
+      {secret, _binding} = Code.eval_string(code, variables: variables)
+      assert NativeGossip.Options.validate!([secret: secret], :lan).secret == secrets
+    end
+  end
+
   test "only runtime.exs has a secret, which would otherwise be that of the build", %{
     files: files
   } do
