@@ -53,7 +53,7 @@ defmodule NativeGossip.Options.ChildTest do
     end
 
     assert_raise ArgumentError, ~r/{NativeGossip, /, fn ->
-      NativeGossip.Strategy.start_link(secret: "hunter2")
+      apply(NativeGossip.Strategy, :start_link, [[secret: "hunter2"]])
     end
   end
 

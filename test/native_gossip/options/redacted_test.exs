@@ -35,7 +35,7 @@ defmodule NativeGossip.Options.RedactedTest do
     config = [secret: @secret]
 
     for call <- [
-          fn -> Options.validate!(:lan, config) end,
+          fn -> apply(Options, :validate!, [:lan, config]) end,
           fn -> Options.validate!([seeds: ["db", secret: @secret]], :lan) end,
           fn -> Options.validate!([cluster: config], :lan) end,
           fn -> Probe.run(:b@h, cookie: @secret) end,

@@ -109,7 +109,7 @@ defmodule NativeGossip.Options.SizeTest do
     for {name, _spec} <- Options.Schema.all(), do: of_config([{name, ["a@*" | "b@*"]}])
     refusal(fn -> Await.child_spec(nodes: [:a@host | :b@host]) end)
     refusal(fn -> NativeGossip.child_spec(connect: {Node, :connect, [1 | 2]}) end)
-    refusal(fn -> Peer.table([:peer | :tail]) end)
+    refusal(fn -> apply(Peer, :table, [[:peer | :tail]]) end)
 
     # Without a secret, the child ignores this option.
     assert %{id: {NativeGossip, :lan}} = NativeGossip.child_spec(multicast_if: ["lo" | "eth0"])

@@ -105,7 +105,7 @@ defmodule NativeGossip.Strategy.SentHeartbeatsTest do
   test "a node that is alone also sends its name alone, which Erlang can read", %{port: port} do
     {:ok, _} = ReferencePeer.start_link(port: port, raw: true)
     start(port)
-    next = fn -> assert_receive({:packet, packet}) && packet end
+    next = fn -> elem(assert_receive({:packet, _packet}), 1) end
     copy = Await.until("a copy comes", next, &ReferencePeer.stock_copy?(&1, secret()))
     assert {:ok, "heartbeat::" <> term} = ReferencePeer.unseal(copy, secret())
     assert :erlang.binary_to_term(term, [:used]) == {%{node: node()}, byte_size(term)}
