@@ -5,19 +5,23 @@ defmodule NativeGossip.Resolve.DryRun do
   # While our dial is pending, Erlang refuses that of a peer with a lesser name. If such a peer
   # has moved, and its name still leads to the old address, ours is pending nearly all the time.
   #
-  # So if its name rules out each address that its heartbeats come from, the strategy first makes
-  # a *dry run*: it asks the epmd module for the endpoint, as the dial would, but with nothing
-  # pending. If that fails, so would the dial, and the attempt ends without one.
+  # So if its name leads away from its heartbeats, the strategy first makes a *dry run*: it looks
+  # for the peer's port as the dial would, but with nothing pending. If that fails, so would the
+  # dial, and the attempt ends without one.
 
   alias NativeGossip.Otp
-  alias NativeGossip.Resolve.{Heard, Lookup, Route, Target}
-  alias NativeGossip.Topology.Distribution
+  alias NativeGossip.Resolve.{Dialler, Heard, Lookup, Route, Target}
+  alias NativeGossip.Topology.{Directory, Distribution, Entry}
   alias NativeGossip.Util.{Deadline, NodeName}
 
   @type callback :: {module, atom, list}
 
   # In ms. If it takes longer to find out where the name leads, there is no dry run.
   @lookup_timeout 300
+
+  @doc "Whether a topology's `connect` gets one. Any other may reach a peer that Erlang can't."
+  @spec suits?(callback) :: boolean
+  def suits?(connect), do: connect in [{:net_kernel, :connect_node, []}, {Node, :connect, []}]
 
   @doc "Puts the dry run before a `connect`. libcluster then emits its event if either fails."
   @spec wrap(callback) :: {__MODULE__, :connect, [callback, ...]}
@@ -44,9 +48,18 @@ defmodule NativeGossip.Resolve.DryRun do
          true <- node() > node,
          {name, host} <- NodeName.split(node) do
       target = Target.new(name, host, family)
-      at_dial_priority(fn -> leads_elsewhere?(target) and no_endpoint?(target) end)
+      at_dial_priority(fn -> finds_no_port?(target) end)
     else
       _no_dry_run -> false
+    end
+  end
+
+  defp finds_no_port?(target) do
+    cond do
+      Dialler.enabled?() -> leads_elsewhere?(target) and no_endpoint?(target)
+      Otp.epmd_module() == :erl_epmd -> no_port_elsewhere?(target)
+      # We don't know the steps of any other epmd module.
+      true -> false
     end
   end
 
@@ -58,6 +71,24 @@ defmodule NativeGossip.Resolve.DryRun do
     result
   end
 
+  ## Without `resolve`
+
+  # Erlang only asks the epmd at the address of the name.
+  defp no_port_elsewhere?(target) do
+    sources = Enum.flat_map(Directory.all(), &Entry.sources(&1, Target.node_name(target)))
+
+    with {:ok, address} <- Lookup.quick(target),
+         false <- address in sources do
+      ask = fn -> :erl_epmd.port_please(~c"#{target.name}", address) end
+      not match?({:port, _port, _version}, Deadline.within(Distribution.setup_time(), ask))
+    else
+      _unresolved_or_heard_there -> false
+    end
+  end
+
+  ## With `resolve`
+
+  # Whether the name rules out each address that the heartbeats prove.
   defp leads_elsewhere?(%Target{any_network?: true}), do: false
 
   defp leads_elsewhere?(target) do

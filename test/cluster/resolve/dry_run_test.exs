@@ -5,27 +5,29 @@ defmodule NativeGossip.Cluster.Resolve.DryRunTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Lan, Namespace}
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
   alias NativeGossip.Dev.Network.Filter
   alias NativeGossip.Diagnosis.Causes
   alias NativeGossip.Resolve.DryRun
-  alias NativeGossip.Test.NameServer
+  alias NativeGossip.Test.{NameServer, OwnEpmd}
   alias NativeGossip.Topology.Distribution
 
   @moduletag :tmp_dir
 
+  @old {10, 77, 0, 80}
   @only_listens [connect: {:erlang, :is_atom, []}]
 
-  setup %{network: network, tmp_dir: folder} do
+  setup %{network: network, tmp_dir: folder} = context do
     [here, there, old] = for n <- [1, 2, 80], do: Lan.host(network, n)
-    {_server, here} = NameServer.start(here, folder, %{{"room2.test", :a} => [{10, 77, 0, 80}]})
+    {_server, here} = NameServer.start(here, folder, %{{"room2.test", :a} => [@old]})
 
     # A dial that hangs outlasts this test.
-    one = Lan.room(here, host_name: "room9.test", args: ~w(-kernel net_setuptime 120))
+    args = ~w(-kernel net_setuptime 120) ++ Map.get(context, :flag, Lan.resolve_flag())
+    one = Lan.beam(%{here | address: "room9.test"}, name: "app", args: args)
     other = Lan.room(there, host_name: "room2.test", args: ~w(-kernel inet_dist_listen_min 9100))
     Beam.call(other, NativeGossip.Otp, :add_host, [~c"room9.test", {10, 77, 0, 1}])
     Lan.child(other, [heartbeat_interval: 200] ++ @only_listens)
-    %{here: here, old: old, one: one, other: other}
+    %{here: here, there: there, old: old, one: one, other: other}
   end
 
   defp start(one, options \\ []), do: Lan.child(one, [probe: false] ++ options)
@@ -33,35 +35,100 @@ defmodule NativeGossip.Cluster.Resolve.DryRunTest do
   test "an attempt that hangs at the old address doesn't shut out the peer's dial", context do
     Enum.each([4369, 9100], &Filter.drop_tcp(context.old, &1))
     start(context.one)
-    Await.until("a dry run hangs", fn -> dry_run_hangs?(context) end, & &1)
+    await_hanging_dry_run(context, 9100)
     assert Beam.call(context.other, Node, :connect, [context.one.name])
   end
 
+  @tag flag: []
+  test "nor does it without resolve", context do
+    Filter.drop_tcp(context.old, 4369)
+    start(context.one, resolve: false)
+    await_hanging_dry_run(context, 4369)
+    assert Beam.call(context.other, Node, :connect, [context.one.name])
+  end
+
+  defp await_hanging_dry_run(context, port),
+    do: Await.until("a dry run hangs", fn -> dry_run_hangs?(context, port) end, & &1)
+
   # On a busy machine, a slow lookup can skip the dry run. This then ends the dial.
-  defp dry_run_hangs?(%{here: here, one: one, other: other}) do
+  defp dry_run_hangs?(%{here: here, one: one, other: other}, port) do
     waiting = Namespace.read(here.enter, ~w(ss -Htn state syn-sent))
     dial = Beam.call(one, NativeGossip.Otp, :owner, [other.name])
     if dial, do: Beam.call(one, Process, :exit, [dial, :kill])
-    waiting =~ "10.77.0.80:9100" and dial == nil
+    waiting =~ "10.77.0.80:#{port}" and dial == nil
   end
+
+  @tag flag: []
+  test "without resolve, a peer is dialled at another address of its host", context do
+    Namespace.ip(context.old.enter, ["address flush dev eth0"])
+    Namespace.ip(context.there.enter, ["address add 10.77.0.80/24 dev eth0"])
+    Mesh.await([start(context.one, resolve: false), context.other])
+    assert Beam.call(context.one, Distribution, :remote_address, [context.other.name]) == @old
+  end
+
+  @tag flag: []
+  test "an attempt succeeds if the peer connects while its dry run fails", context do
+    %{one: one, other: other} = context
+    Filter.drop_tcp(context.old, 4369)
+    keep_events(one)
+    start(one, resolve: false)
+    await_hanging_dry_run(context, 4369)
+    assert Beam.call(other, Node, :connect, [one.name])
+
+    Beam.call(one, :persistent_term, :erase, [:error])
+    Filter.clear(context.old)
+    Await.until("it has the event", fn -> kept(one, :ok) end, &(&1 == other.name))
+    assert kept(one, :error) == nil
+  end
+
+  # Keeps the node of libcluster's last event for each outcome.
+  defp keep_events(beam) do
+    Beam.call(beam, Code, :eval_string, [
+      """
+      keep = fn event, _values, facts, nil -> :persistent_term.put(List.last(event), facts.node) end
+      events = for outcome <- [:ok, :error], do: [:libcluster, :connect_node, outcome]
+      :telemetry.attach_many(:test, events, keep, nil)
+      """
+    ])
+  end
+
+  defp kept(beam, outcome), do: Beam.call(beam, :persistent_term, :get, [outcome, nil])
 
   test "an attempt that fails has libcluster's event, and replaces an older cause", context do
     %{one: one, other: other} = context
     Beam.call(one, Causes, :put, [other.name, :attempt, {nil, :setup_timer_timeout}])
 
-    Beam.call(one, Code, :eval_string, [
-      """
-      keep = fn _event, _values, %{node: node}, nil -> :persistent_term.put(:failed, node) end
-      :telemetry.attach(:test, [:libcluster, :connect_node, :error], keep, nil)
-      """
-    ])
-
+    keep_events(one)
     start(one)
-    failed = fn -> Beam.call(one, :persistent_term, :get, [:failed, nil]) end
-    Await.until("it has the event", failed, &(&1 == other.name))
+    Await.until("it has the event", fn -> kept(one, :error) end, &(&1 == other.name))
 
     cause = fn -> Beam.call(one, Causes, :get, [other.name, :attempt]) end
     Await.until("the cause is replaced", cause, &(&1 == {nil, nil}))
+  end
+
+  describe "an epmd module of the user's own" do
+    @describetag flag: OwnEpmd.flag()
+
+    test "is asked in the dry run, which goes by its answer", %{one: one} = context do
+      Enum.each([4369, 9100], &Filter.drop_tcp(context.old, &1))
+      start(one)
+      await_hanging_dry_run(context, 9100)
+
+      Beam.call(one, OwnEpmd, :put, [~c"room2.test", {{10, 77, 0, 2}, 9100}])
+      Filter.clear(context.old)
+      Mesh.await([one, context.other])
+    end
+
+    test "isn't overruled by the epmd at the name's address, without resolve", context do
+      Beam.call(context.one, OwnEpmd, :put, [~c"room2.test", {{10, 77, 0, 2}, 9100}])
+      Mesh.await([start(context.one, resolve: false), context.other])
+    end
+
+    test "takes its own steps for a node that isn't heard", %{one: one} do
+      start(one, @only_listens)
+      arguments = [~c"unheard", ~c"room2.test", :inet]
+      assert Beam.call(one, OwnEpmd, :address_please, arguments) == {:ok, @old}
+    end
   end
 
   test "a connect of the user's own is called without a dry run", %{one: one} do
