@@ -11,7 +11,7 @@ defmodule NativeGossip.UpgradeTest do
   alias NativeGossip.{Events, Native}
   alias NativeGossip.Dev.Lan
   alias NativeGossip.Diagnosis.Witness
-  alias NativeGossip.Test.Topology
+  alias NativeGossip.Test.{Topology, Traffic}
   alias NativeGossip.Topology.LogFilter
 
   @moduletag :tmp_dir
@@ -83,6 +83,35 @@ defmodule NativeGossip.UpgradeTest do
     assert {:ok, []} = upgrade(beam, newer_version(context.tmp_dir), to: @newer)
     assert Beam.call(beam, Process, :whereis, [:net_kernel]) == net_kernel
     Mesh.await([beam, start(2, context)])
+  end
+
+  @tag skip: NativeGossip.Test.Requirement.linux()
+  test "a dial that spans an upgrade fails without an exception", %{epmd: epmd} = context do
+    beam = start(1, context, resolve: true)
+    Beam.call(beam, Application, :put_env, [:kernel, :net_setuptime, 120])
+
+    # The peer's epmd is silent until the upgrade has ended.
+    {:ok, silent} = :gen_tcp.listen(epmd.port, ip: {127, 0, 0, 2})
+    traffic = [ports: [elem(context.ports, 0)], names: [:"ghost@127.0.0.2"], noise?: false]
+    start_supervised!({Traffic, [secret: @secret] ++ traffic})
+    peers = fn -> Beam.call(beam, NativeGossip, :peers, [:lan]) end
+    Await.until("it is heard", peers, &(&1 != []))
+
+    {dial, _binding} =
+      Beam.call(beam, Code, :eval_string, [
+        """
+        find = fn -> NativeGossip.Epmd.address_please(~c"ghost", ~c"127.0.0.2", :inet) end
+        spawn(fn -> :persistent_term.put(:outcome, NativeGossip.Otp.or_else(:raised, find)) end)
+        """
+      ])
+
+    where = fn -> Beam.call(beam, Process, :info, [dial, :current_stacktrace]) end
+    Await.until("the dial waits", where, &(inspect(&1) =~ ":race"))
+    assert {:ok, []} = upgrade(beam, newer_version(context.tmp_dir), to: @newer)
+    :ok = :gen_tcp.close(silent)
+
+    outcome = fn -> Beam.call(beam, :persistent_term, :get, [:outcome, nil]) end
+    assert Await.until("it has ended", outcome, & &1) == {:error, :ehostunreach}
   end
 
   test "all modules stay loaded during an upgrade and a downgrade", context do

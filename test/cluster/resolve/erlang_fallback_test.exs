@@ -76,7 +76,7 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
              Beam.call(one, NativeGossip.Epmd, :address_please, [~c"other", ~c"10.77.0.2", :inet])
   end
 
-  test "a node that global doesn't expect is left to Erlang, and no peer is asked", %{
+  test "a node that global doesn't expect only gets Erlang's steps, and no peer is asked", %{
     network: network
   } do
     host = Lan.host(network, 3)
@@ -94,8 +94,8 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
     assert Beam.call(peer, :erlang, :trace_info, [tell, :call_count]) == {:call_count, 0}
 
     address_of = &Beam.call(caller, NativeGossip.Epmd, :address_please, [~c"unknown", &1, :inet])
-    assert address_of.(~c"10.77.0.3") == {:ok, {10, 77, 0, 3}}
-    assert {:error, _} = address_of.(~c"room9")
+    assert address_of.(~c"10.77.0.3") == {:error, :noport}
+    assert address_of.(~c"room9") == {:error, :nxdomain}
   end
 
   for {how, function} <- [{"left", :stop}, {"was killed", :crash}] do
@@ -111,8 +111,8 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
       if unquote(function == :crash), do: Beam.crash(other), else: Load.await_stop(other)
       Await.until("it is gone", fn -> Lan.status(one).peers.connected end, &(&1 == 0))
 
-      # Erlang gets the address of the name, as from its own epmd module, and asks epmd by itself.
-      Await.until("it is left to Erlang", address, &(&1 == {:ok, {10, 77, 0, 2}}), within: 10_000)
+      # Once its place is forgotten, only epmd is asked.
+      Await.until("it is forgotten", address, &(&1 == {:error, :noport}), within: 10_000)
 
       Filter.drop_tcp(there, 4369)
       there |> beam("other", 9101) |> Lan.child()

@@ -1,0 +1,81 @@
+defmodule NativeGossip.Cluster.Resolve.ComebackTest do
+  @moduledoc """
+  Host 1 sends to a node whose line in the hosts file leads to host 80. That node comes back on
+  host 2. No strategy dials, so only the dial of that message can connect the two.
+  """
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace}
+  alias NativeGossip.Dev.Network.{Filter, Host}
+  alias NativeGossip.Test.Load
+
+  @moduletag :tmp_dir
+
+  @only_listens [connect: {:erlang, :is_atom, []}, probe: false]
+
+  setup %{network: network, tmp_dir: folder} do
+    file = Path.join(folder, "hosts")
+    File.write!(file, "10.77.0.80 room2\n")
+    [here, there, old] = for n <- [1, 2, 80], do: Lan.host(network, n)
+
+    # A dial that hangs outlasts this test.
+    one = here |> Host.with_hosts_file(file) |> start("room9", ~w(-kernel net_setuptime 120))
+    %{here: here, there: there, old: old, one: one}
+  end
+
+  defp start(host, name, args \\ []),
+    do: host |> Lan.room(host_name: name, args: args) |> Lan.child(@only_listens)
+
+  defp assert_follows(%{here: here, one: one} = context) do
+    Filter.drop_tcp(context.old, 4369)
+    Beam.call(one, :erlang, :send, [{:sync, :app@room2}, :hello])
+    waiting = fn -> Namespace.read(here.enter, ~w(ss -Htn state syn-sent)) end
+    Await.until("the dial hangs", waiting, &(&1 =~ "10.77.0.80:4369"))
+
+    Mesh.await([one, start(context.there, "room2")])
+  end
+
+  test "a dial to a node that isn't heard follows it to its new address", context do
+    assert_follows(context)
+  end
+
+  test "a dial to a node that has left follows it to its new address", %{one: one} = context do
+    predecessor = start(context.old, "room2")
+    Await.until("it is heard", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
+    :ok = Beam.call(predecessor, NativeGossip, :drain, [:lan])
+    Await.until("it leaves", fn -> Lan.status(one).peers.leaving end, &(&1 == 1))
+    Load.await_stop(predecessor)
+
+    assert_follows(context)
+  end
+
+  test "a line that rules out the new address keeps the node out until it is corrected",
+       %{one: one, tmp_dir: folder} = context do
+    File.write!(Path.join(folder, "hosts"), "10.99.0.80 room2\n")
+    successor = start(context.there, "room2")
+    Await.until("it is heard", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
+    Namespace.ip(context.here.enter, ["route add prohibit 10.99.0.80"])
+    refute Beam.call(one, Node, :connect, [successor.name])
+
+    File.write!(Path.join(folder, "hosts"), "10.77.0.2 room2\n")
+    assert Beam.call(one, Node, :connect, [successor.name])
+  end
+
+  test "a dial that fails while the node is away doesn't wait for it", %{here: here, one: one} do
+    refute Beam.call(one, Node, :connect, [:app@room2])
+
+    Namespace.ip(here.enter, ["route add blackhole 10.77.0.80"])
+    refute Beam.call(one, Node, :connect, [:app@room2])
+  end
+
+  test "the probe of a node that isn't heard names its obstacle", %{old: old, one: one} do
+    cause = fn ->
+      Beam.call(one, NativeGossip.Probe, :run, [:app@room2, [step_timeout: 2_000]])
+    end
+
+    assert %{cause: :name_unregistered} = cause.()
+
+    Filter.drop_tcp(old, 4369)
+    assert %{cause: :epmd_filtered} = cause.()
+  end
+end
