@@ -152,6 +152,7 @@ defmodule NativeGossip.FindingTest do
 
     unheard = [
       result(:name_unresolved, heard_from: nil),
+      result(:kept_apart, pair: [:b@b, :c@c]),
       result(:kept_apart, pair: [:"b@b.lan", :"c@c.lan"]),
       result(:kept_apart, pair: [:"b@203.0.113.6", :"c@203.0.113.7"])
     ]
@@ -165,6 +166,13 @@ defmodule NativeGossip.FindingTest do
 
     for result <- unheard,
         do: refute(Probe.finding(result, %{default | any_network?: true}).fix =~ "any_network")
+  end
+
+  test "a line that may be a tunnel isn't advised resolve: true, which wouldn't help" do
+    for setup <- [%Setup{}, %Setup{secret?: true}] do
+      assert Probe.finding(result(:name_loopback, confined?: true), setup).fix =~
+               ~r/tunnel.*resolve: :any_network/
+    end
   end
 
   test "a node with a full host name that times out checks its own record before the CPU" do

@@ -6,6 +6,14 @@ defmodule NativeGossip.Util.Address do
 
   @type family :: :inet | :inet6
 
+  @typedoc "One address of an interface."
+  @type interface :: %{
+          name: String.t(),
+          address: :inet.ip_address(),
+          netmask: :inet.ip_address() | nil,
+          flags: [atom]
+        }
+
   @doc """
   Parses an IPv4 or IPv6 address, given as a tuple or a string.
 
@@ -105,15 +113,20 @@ defmodule NativeGossip.Util.Address do
 
   @doc "Whether an address belongs to this host."
   @spec local?(:inet.ip_address()) :: boolean
-  def local?(address), do: loopback?(address) or only_local([address]) != []
+  def local?(address), do: loopback?(address) or local?(address, interfaces())
 
-  @doc "Those of the addresses that belong to this host. They are all of one family."
+  @doc "The same for a caller that has listed the `interfaces/0`."
+  @spec local?(:inet.ip_address(), [interface]) :: boolean
+  def local?(address, interfaces),
+    do: loopback?(address) or Enum.any?(interfaces, &(&1.address == address))
+
+  @doc "Those of the addresses that belong to this host."
   @spec only_local([:inet.ip_address()]) :: [:inet.ip_address()]
   def only_local([]), do: []
 
-  def only_local([first | _] = addresses) do
-    own = Enum.map(interfaces(family(first)), & &1.address)
-    Enum.filter(addresses, &(loopback?(&1) or &1 in own))
+  def only_local(addresses) do
+    interfaces = interfaces()
+    Enum.filter(addresses, &local?(&1, interfaces))
   end
 
   @doc "Whether an interface that is up has this address."
@@ -124,23 +137,21 @@ defmodule NativeGossip.Util.Address do
 
   @doc "Whether an IPv4 address is in a subnet of this host."
   @spec on_link?(:inet.ip_address()) :: boolean
-  def on_link?(address), do: family(address) == :inet and subnet(address) != nil
+  def on_link?(address), do: family(address) == :inet and subnet(address, interfaces()) != nil
 
   @doc """
   Whether two addresses are in the same subnet of this host. If subnets overlap, an address
   belongs to the smallest, as it does for routing.
   """
-  @spec same_subnet?(:inet.ip_address(), :inet.ip_address()) :: boolean
-  def same_subnet?(one, other) do
-    subnet = subnet(one)
-    subnet != nil and subnet == subnet(other)
+  @spec same_subnet?(:inet.ip_address(), :inet.ip_address(), [interface]) :: boolean
+  def same_subnet?(one, other, interfaces) do
+    subnet = subnet(one, interfaces)
+    subnet != nil and subnet == subnet(other, interfaces)
   end
 
-  # The properties of an interface list each address directly before its netmask.
-  defp subnet(address) do
+  defp subnet(address, interfaces) do
     subnets =
-      for {_name, properties} <- getifaddrs(),
-          [addr: ours, netmask: mask] <- Enum.chunk_every(properties, 2, 1),
+      for %{address: ours, netmask: mask} when mask != nil <- interfaces,
           family(ours) == family(address) and network(ours, mask) == network(address, mask) do
         {mask, network(ours, mask)}
       end
@@ -169,15 +180,23 @@ defmodule NativeGossip.Util.Address do
   end
 
   @doc "This host's interfaces, once for each address. Empty if a sandbox hides them."
-  @spec interfaces(family) :: [%{name: String.t(), address: :inet.ip_address(), flags: [atom]}]
-  def interfaces(family) do
-    # A name is a list of bytes, not of characters.
+  @spec interfaces() :: [interface]
+  def interfaces do
+    # The properties of an interface list each address directly before its netmask.
     for {name, properties} <- getifaddrs(),
-        {:addr, address} <- properties,
-        family(address) == family do
-      %{name: IO.iodata_to_binary(name), address: address, flags: properties[:flags] || []}
+        [{:addr, address} | next] <- Enum.chunk_every(properties, 2, 1) do
+      %{
+        # A name is a list of bytes, not of characters.
+        name: IO.iodata_to_binary(name),
+        address: address,
+        netmask: next[:netmask],
+        flags: properties[:flags] || []
+      }
     end
   end
+
+  @spec interfaces(family) :: [interface]
+  def interfaces(family), do: Enum.filter(interfaces(), &(family(&1.address) == family))
 
   defp getifaddrs do
     case :inet.getifaddrs() do

@@ -142,6 +142,72 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
     end
   end
 
+  describe "on a LAN of /8" do
+    setup context do
+      for host <- [context.here, context.there] do
+        commands = ["addr flush dev eth0", "addr add #{host.address}/8 dev eth0"]
+        Namespace.ip(host.enter, commands ++ ["route add default dev eth0"])
+      end
+
+      # The VPN is down, and its addresses are in the LAN's subnet.
+      Namespace.ip(context.here.enter, ["route add prohibit 10.8.0.0/24"])
+    end
+
+    for {kind, ours, theirs} <- [
+          {"an address", "10.8.0.9", "10.8.0.2"},
+          {"a name in the hosts file", "room9", "room2"}
+        ] do
+      test "#{kind} waits for a VPN inside that subnet", context do
+        File.write!(context.hosts_file, "10.8.0.2 room2\n")
+        {_server, one, other} = hear(context, unquote(ours), unquote(theirs), %{})
+        refute connect(one, other)
+        assert probe(one, other).fix =~ @both_cures
+      end
+    end
+
+    test "a stale line gives way to an address in its /24", context do
+      File.write!(context.hosts_file, "10.77.0.55 room2\n")
+      {_server, one, other} = hear(context, "room9", "room2", %{})
+      assert connect(one, other)
+      assert dialled(one, other) == @lan
+    end
+
+    test "an own address that the host has opens all of its subnet", context do
+      Namespace.ip(context.here.enter, ["addr add 10.99.0.9/8 dev eth0"])
+      {_server, one, other} = hear(context, "10.99.0.9", "10.8.0.2", %{})
+      assert connect(one, other)
+      assert dialled(one, other) == @lan
+    end
+  end
+
+  test "a peer's line at the loopback may be a tunnel, and is waited for", context do
+    File.write!(context.hosts_file, "127.0.0.2 room2\n")
+    {_server, one, other} = hear(context, "room9", "room2", %{})
+    refute connect(one, other)
+
+    assert %{code: :name_loopback, fix: fix} = probe(one, other)
+    assert fix =~ @both_cures
+    assert fix =~ "tunnel"
+  end
+
+  for {line, ours} <- [
+        {"127.0.0.1 room2", "room9"},
+        {"127.0.1.1 room2", "room9"},
+        {"127.0.0.2 room2", "room2"}
+      ] do
+    test "on #{ours}, the line #{line} is no tunnel", context do
+      File.write!(context.hosts_file, unquote(line))
+
+      one =
+        Lan.beam(%{context.here | address: unquote(ours)}, name: "one", args: Lan.resolve_flag())
+
+      other = start(context.there, "room2", @only_listens)
+      await_heard(Lan.child(one, @only_listens), other)
+      assert connect(one, other)
+      assert dialled(one, other) == @lan
+    end
+  end
+
   test "a name that a blocklist leads to 0.0.0.0 gives way to the LAN", context do
     File.write!(context.hosts_file, "0.0.0.0 room2\n")
     {_server, one, other} = hear(context, "room9", "room2", %{})
