@@ -35,8 +35,9 @@ defmodule NativeGossip.Topology.Seeds do
 
   @impl true
   def init(entry) do
-    send(self(), :round)
-    {:ok, publish(%__MODULE__{entry: entry, list: %SeedList{seeds: entry.options.seeds}})}
+    list = %SeedList{seeds: entry.options.seeds}
+    _message = if SeedList.names(list) != [], do: send(self(), :round)
+    {:ok, publish(%__MODULE__{entry: entry, list: list})}
   end
 
   @impl true

@@ -34,6 +34,10 @@ defmodule NativeGossip.Topology.Seeds.SeedList do
           preferred: [String.t()]
         }
 
+  @doc "The host names among the seeds."
+  @spec names(t) :: [String.t()]
+  def names(list), do: for({host, _port} <- list.seeds, is_binary(host), uniq: true, do: host)
+
   @doc """
   Streams `{name, answer}` as the answers come, so that a slow name delays no other.
 
@@ -44,10 +48,9 @@ defmodule NativeGossip.Topology.Seeds.SeedList do
   @spec look_up(t, Address.family(), (String.t(), Address.family() -> Dns.answer()), timeout) ::
           Enumerable.t()
   def look_up(list, family, resolver, timeout) do
-    names = for {host, _port} <- list.seeds, is_binary(host), uniq: true, do: host
     ask = &resolve_all(&1, family, resolver, timeout)
     queue = Enum.uniq(list.preferred ++ list.timed_out)
-    Stream.concat(ask.(names -- queue), until_timeout(queue, ask))
+    Stream.concat(ask.(names(list) -- queue), until_timeout(queue, ask))
   end
 
   defp until_timeout(names, ask) do
