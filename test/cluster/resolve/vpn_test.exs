@@ -180,14 +180,28 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
     end
   end
 
-  test "a peer's line at the loopback may be a tunnel, and is waited for", context do
-    File.write!(context.hosts_file, "127.0.0.2 room2\n")
+  for {kind, ours, theirs} <- [
+        {"line", "room9", "room2"},
+        {"address", "127.0.0.9", "127.0.0.2"}
+      ] do
+    test "a peer's #{kind} at the loopback may be a tunnel, and is waited for", context do
+      File.write!(context.hosts_file, "127.0.0.2 room2\n")
+      {_server, one, other} = hear(context, unquote(ours), unquote(theirs), %{})
+      refute connect(one, other)
+
+      assert %{code: :name_loopback, fix: fix} = probe(one, other)
+      assert fix =~ @both_cures
+      assert fix =~ "tunnel"
+    end
+  end
+
+  test "a line that rules out a replaced host keeps it out until it is corrected", context do
+    Namespace.ip(context.here.enter, ["route add prohibit 100.64.0.2"])
     {_server, one, other} = hear(context, "room9", "room2", %{})
     refute connect(one, other)
 
-    assert %{code: :name_loopback, fix: fix} = probe(one, other)
-    assert fix =~ @both_cures
-    assert fix =~ "tunnel"
+    File.write!(context.hosts_file, "10.77.0.2 room2\n")
+    assert connect(one, other)
   end
 
   for {line, ours} <- [
