@@ -89,6 +89,7 @@ defmodule NativeGossip.UpgradeTest do
   test "a dial that spans an upgrade fails without an exception", %{epmd: epmd} = context do
     beam = start(1, context, resolve: true)
     Beam.call(beam, Application, :put_env, [:kernel, :net_setuptime, 120])
+    newer = newer_version(context.tmp_dir)
 
     # The peer's epmd is silent until the upgrade has ended.
     {:ok, silent} = :gen_tcp.listen(epmd.port, ip: {127, 0, 0, 2})
@@ -106,8 +107,8 @@ defmodule NativeGossip.UpgradeTest do
       ])
 
     where = fn -> Beam.call(beam, Process, :info, [dial, :current_stacktrace]) end
-    Await.until("the dial waits", where, &(inspect(&1) =~ ":race"))
-    assert {:ok, []} = upgrade(beam, newer_version(context.tmp_dir), to: @newer)
+    Await.until("the dial waits", where, &(inspect(&1) =~ "Dialler, :race"))
+    assert {:ok, []} = upgrade(beam, newer, to: @newer)
     :ok = :gen_tcp.close(silent)
 
     outcome = fn -> Beam.call(beam, :persistent_term, :get, [:outcome, nil]) end

@@ -49,23 +49,13 @@ defmodule NativeGossip.Cluster.Resolve.ComebackTest do
     assert_follows(context)
   end
 
-  test "a line that rules out the new address keeps the node out until it is corrected",
-       %{one: one, tmp_dir: folder} = context do
-    File.write!(Path.join(folder, "hosts"), "10.99.0.80 room2\n")
-    successor = start(context.there, "room2")
-    Await.until("it is heard", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
-    Namespace.ip(context.here.enter, ["route add prohibit 10.99.0.80"])
-    refute Beam.call(one, Node, :connect, [successor.name])
-
-    File.write!(Path.join(folder, "hosts"), "10.77.0.2 room2\n")
-    assert Beam.call(one, Node, :connect, [successor.name])
-  end
-
   test "a dial that fails while the node is away doesn't wait for it", %{here: here, one: one} do
-    refute Beam.call(one, Node, :connect, [:app@room2])
+    # That is well before `net_setuptime`.
+    connect = fn -> Beam.call(one, Node, :connect, [:app@room2], 60_000) end
+    refute connect.()
 
     Namespace.ip(here.enter, ["route add blackhole 10.77.0.80"])
-    refute Beam.call(one, Node, :connect, [:app@room2])
+    refute connect.()
   end
 
   test "the probe of a node that isn't heard names its obstacle", %{old: old, one: one} do

@@ -50,10 +50,13 @@ defmodule NativeGossip.Cluster.Resolve.DryRunTest do
   defp await_hanging_dry_run(context, port),
     do: Await.until("a dry run hangs", fn -> dry_run_hangs?(context, port) end, & &1)
 
-  # On a busy machine, a slow lookup can skip the dry run. This then ends the dial.
+  # On a busy machine, a slow lookup can skip the dry run. This then ends the dial. A socket only
+  # counts if no dial was pending before it was seen, or afterwards.
   defp dry_run_hangs?(%{here: here, one: one, other: other}, port) do
+    pending = fn -> Beam.call(one, NativeGossip.Otp, :owner, [other.name]) end
+    before = pending.()
     waiting = Namespace.read(here.enter, ~w(ss -Htn state syn-sent))
-    dial = Beam.call(one, NativeGossip.Otp, :owner, [other.name])
+    dial = pending.() || before
     if dial, do: Beam.call(one, Process, :exit, [dial, :kill])
     waiting =~ "10.77.0.80:#{port}" and dial == nil
   end
