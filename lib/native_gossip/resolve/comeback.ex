@@ -16,7 +16,8 @@ defmodule NativeGossip.Resolve.Comeback do
 
   @type outcome :: {:ok, Otp.endpoint()} | {:error, term}
 
-  # In ms. The interval at which a dial looks for the node's heartbeats.
+  # In ms. The interval at which a dial looks for the node's heartbeats, and the time before its
+  # first look.
   @watch_pause 200
 
   @doc """
@@ -30,7 +31,8 @@ defmodule NativeGossip.Resolve.Comeback do
   def race(target, while_away, once_heard) do
     calls = [fn -> try_old_place(target, while_away) end, fn -> watch(target, once_heard) end]
 
-    # Each call ends the race by returning `{:ok, outcome}`, even if that outcome is a failure.
+    # A call ends the race by returning `{:ok, outcome}`, even if that outcome is a failure. After
+    # any other result, the other call goes on.
     case Deadline.first(calls, @watch_pause, Distribution.setup_time()) do
       {:ok, outcome} -> outcome
       {:error, _both_failed_or_late} -> {:error, :ehostunreach}
@@ -41,7 +43,7 @@ defmodule NativeGossip.Resolve.Comeback do
     # `:gen_tcp` exits for some errors, such as a blackhole route. That must end the dial too.
     case Otp.or_else({:error, :ehostunreach}, while_away) do
       {:ok, _endpoint} = found -> {:ok, found}
-      failure -> if Heard.current_place(target), do: :back_by_now, else: {:ok, failure}
+      failure -> if Heard.current_place(target), do: :left_to_watch, else: {:ok, failure}
     end
   end
 

@@ -19,7 +19,10 @@ defmodule NativeGossip.Resolve.DryRun do
   # In ms. If it takes longer to find out where the name leads, there is no dry run.
   @lookup_timeout 300
 
-  @doc "Whether a topology's `connect` gets one. Any other may reach a peer that Erlang can't."
+  @doc """
+  Whether a topology's `connect` gets a dry run. One of the user's own doesn't, because it may
+  reach a peer that Erlang can't.
+  """
   @spec suits?(callback) :: boolean
   def suits?(connect), do: connect in [{:net_kernel, :connect_node, []}, {Node, :connect, []}]
 
@@ -58,7 +61,7 @@ defmodule NativeGossip.Resolve.DryRun do
     cond do
       Dialler.enabled?() -> leads_elsewhere?(target) and no_endpoint?(target)
       Otp.epmd_module() == :erl_epmd -> no_port_elsewhere?(target)
-      # We don't know the steps of any other epmd module.
+      # Another epmd module may find the peer in other ways.
       true -> false
     end
   end

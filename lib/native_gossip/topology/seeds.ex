@@ -36,7 +36,9 @@ defmodule NativeGossip.Topology.Seeds do
   @impl true
   def init(entry) do
     list = %SeedList{seeds: entry.options.seeds}
-    _message = if SeedList.names(list) != [], do: send(self(), :round)
+
+    # Addresses need no lookups, so without a name there are no rounds.
+    _ = if SeedList.names(list) != [], do: send(self(), :round)
     {:ok, publish(%__MODULE__{entry: entry, list: list})}
   end
 

@@ -88,7 +88,7 @@ defmodule NativeGossip.Cluster.Resolve.DryRunTest do
   defp keep_events(beam) do
     Beam.call(beam, Code, :eval_string, [
       """
-      keep = fn event, _values, facts, nil -> :persistent_term.put(List.last(event), facts.node) end
+      keep = fn [_, _, outcome], _, facts, nil -> :persistent_term.put(outcome, facts.node) end
       events = for outcome <- [:ok, :error], do: [:libcluster, :connect_node, outcome]
       :telemetry.attach_many(:test, events, keep, nil)
       """

@@ -3,7 +3,7 @@ defmodule NativeGossip.Topology.SeedsTest do
 
   alias NativeGossip.Topology.{Directory, Seeds}
 
-  test "rounds of lookups, which fetch all peers, only begin if a seed is a name", %{port: port} do
+  test "rounds, which fetch all peers, only begin if a seed is a name", %{port: port} do
     start(port)
     entry = Directory.find!(:lan)
     init = &Seeds.init(put_in(entry.options.seeds, &1))
