@@ -180,9 +180,9 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
     end
   end
 
-  for {kind, ours, theirs} <- [
-        {"line", "room9", "room2"},
-        {"address", "127.0.0.9", "127.0.0.2"}
+  for {kind, ours, theirs, cure} <- [
+        {"line", "room9", "room2", "/etc/hosts"},
+        {"address", "127.0.0.9", "127.0.0.2", "its host's address"}
       ] do
     test "a peer's #{kind} at the loopback may be a tunnel, and is waited for", context do
       File.write!(context.hosts_file, "127.0.0.2 room2\n")
@@ -190,8 +190,8 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
       refute connect(one, other)
 
       assert %{code: :name_loopback, fix: fix} = probe(one, other)
-      assert fix =~ @both_cures
-      assert fix =~ "tunnel"
+      assert fix =~ unquote(cure)
+      assert fix =~ ~r/tunnel.*resolve: :any_network/
     end
   end
 
