@@ -15,11 +15,9 @@ defmodule NativeGossip.Resolve.Hearsay do
 
   @doc """
   Asks the connected nodes about a node, and passes each answer to `try_place` until that
-  succeeds.
+  succeeds or halts, as a call of `Deadline.first/3` does.
   """
-  @spec ask(node :: String.t(), (Native.place() -> {:ok, result} | {:error, term})) ::
-          {:ok, result} | {:error, term}
-        when result: term
+  @spec ask(node :: String.t(), try_place :: (Native.place() -> term)) :: term
   def ask(node, try_place) do
     questions =
       for peer <- Enum.shuffle(Node.list()), do: fn -> ask_peer(peer, node, try_place) end

@@ -49,6 +49,20 @@ defmodule NativeGossip.Cluster.Resolve.ComebackTest do
     assert_follows(context)
   end
 
+  test "a dial goes on if its old way fails after the node has come back",
+       %{one: one} = context do
+    start(context.there, "room2")
+    Await.until("it is heard", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
+
+    race = """
+    alias NativeGossip.Resolve.{Comeback, Target}
+    once_heard = fn _entry, place -> {:ok, {hd(place.addresses), place.port}} end
+    Comeback.race(Target.new("app", "room2", :inet), fn -> {:error, :noport} end, once_heard)
+    """
+
+    assert {{:ok, {{10, 77, 0, 2}, _port}}, _binding} = Beam.call(one, Code, :eval_string, [race])
+  end
+
   test "a dial that fails while the node is away doesn't wait for it", %{here: here, one: one} do
     # That is well before `net_setuptime`.
     connect = fn -> Beam.call(one, Node, :connect, [:app@room2], 60_000) end

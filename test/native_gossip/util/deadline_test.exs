@@ -36,6 +36,14 @@ defmodule NativeGossip.Util.DeadlineTest do
     assert Task.await(race, :infinity) == {:ok, :slow}
   end
 
+  test "any call can end the race with a failure" do
+    race = race(0)
+    assert_receive {:second, _still_running}
+    assert_receive {:first, first}
+    send(first, {:halt, {:error, :hopeless}})
+    assert Task.await(race, :infinity) == {:error, :hopeless}
+  end
+
   test "the calls end with the race, and with its caller" do
     for finish <- [
           fn _race, pid -> send(pid, {:ok, 1}) end,
