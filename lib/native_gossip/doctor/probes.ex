@@ -62,7 +62,8 @@ defmodule NativeGossip.Doctor.Probes do
     end
   end
 
-  # Where a node may dial depends on its own name, so the doctor takes that of the node beside it.
+  # A line for a node's own host name doesn't count as a peer's (see `Resolve.Vpn`). So the doctor
+  # takes the host name of the node beside it.
   defp own_host(nodes) do
     case Enum.find(nodes, &(&1.address != nil and Address.local?(&1.address))) do
       nil -> :net_adm.localhost()

@@ -8,6 +8,7 @@ defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
   alias NativeGossip.Dev.Network.{Filter, Host, Interface}
 
   @moduletag :tmp_dir
+  @any_network [resolve: :any_network]
   @same_port ~w(-kernel inet_dist_listen_min 9100 inet_dist_listen_max 9100)
 
   setup %{network: network, tmp_dir: folder} do
@@ -116,7 +117,8 @@ defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
       ] do
     test "a name that leads to #{wrong} gives way to the source of the heartbeats", context do
       File.write!(context.hosts, "#{unquote(address)} room2\n")
-      [one, other] = beams = [start(context.here, @same_port), start(context.there, @same_port)]
+      one = start(context.here, @same_port, @any_network)
+      [_one, other] = beams = [one, start(context.there, @same_port)]
       Mesh.await(beams)
       assert dialled(one, other) == {10, 77, 0, 2}
     end
@@ -125,7 +127,8 @@ defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
   test "a name that leads to another node doesn't disturb that node", context do
     File.write!(context.hosts, "10.77.0.3 room2\n")
     args = @same_port ++ ~w(-connect_all false)
-    [one, third] = for host <- [context.here, Lan.host(context.network, 3)], do: start(host, args)
+    one = start(context.here, args, @any_network)
+    third = start(Lan.host(context.network, 3), args)
     Mesh.await([one, third])
     Enum.each([one, third], &Lan.count_losses/1)
 
@@ -188,7 +191,7 @@ defmodule NativeGossip.Cluster.Resolve.AddressOrderTest do
     File.write!(context.hosts, "10.77.0.3 room2\n")
     Lan.host(context.network, 3)
     Filter.refuse_connections(context.there)
-    one = start(context.here)
+    one = start(context.here, [], @any_network)
     start(context.there, @same_port)
 
     # A probe leaves out the address of the name if the resolver is late.

@@ -11,7 +11,7 @@ defmodule NativeGossip.Cluster.Resolve.ComebackTest do
 
   @moduletag :tmp_dir
 
-  @only_listens [connect: {:erlang, :is_atom, []}, probe: false]
+  @options [connect: {:erlang, :is_atom, []}, probe: false, resolve: :any_network]
 
   setup %{network: network, tmp_dir: folder} do
     file = Path.join(folder, "hosts")
@@ -24,7 +24,7 @@ defmodule NativeGossip.Cluster.Resolve.ComebackTest do
   end
 
   defp start(host, name, args \\ []),
-    do: host |> Lan.room(host_name: name, args: args) |> Lan.child(@only_listens)
+    do: host |> Lan.room(host_name: name, args: args) |> Lan.child(@options)
 
   defp assert_follows(%{here: here, one: one} = context) do
     Filter.drop_tcp(context.old, 4369)

@@ -35,20 +35,17 @@ defmodule NativeGossip.Cluster.Resolve.OverloadTest do
   end
 
   @tag :tmp_dir
-  test "with either full host name in the hosts file, a dial needs no process of normal priority",
+  test "with a full host name in the hosts file, a dial needs no process of normal priority",
        context do
     file = Path.join(context.tmp_dir, "hosts")
-    File.write!(file, "")
+    File.write!(file, "10.77.0.2 room2.test")
     here = Host.with_hosts_file(Lan.host(context.network, 1), file)
     there = Lan.host(context.network, 2)
     one = Lan.child(Lan.room(here, host_name: "room1.test", args: ~w(+S 1)))
     Lan.child(Lan.room(there, host_name: "room2.test", args: ~w(-hidden)))
 
-    for line <- ["10.77.0.1 room1.test", "10.77.0.2 room2.test"] do
-      File.write!(file, line)
-      {found, starved} = find_starved(one, ~c"room2.test")
-      assert starved == {:during, found}
-    end
+    {found, starved} = find_starved(one, ~c"room2.test")
+    assert starved == {:during, found}
   end
 
   test "the search for an unheard node doesn't wait for global's turn", %{network: network} do

@@ -5,7 +5,7 @@ defmodule NativeGossip.Cluster.Resolve.SelectionTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Await, Beam, Lan, Namespace, Patience}
+  alias NativeGossip.Dev.{Await, Beam, Lan, Patience}
   alias NativeGossip.Dev.Network.Host
   alias NativeGossip.Resolve.{Selection, Target}
   alias NativeGossip.Test.{Global, NameServer}
@@ -15,9 +15,8 @@ defmodule NativeGossip.Cluster.Resolve.SelectionTest do
   @only_listens [connect: {:erlang, :is_atom, []}, heartbeat_interval: 200]
 
   setup %{network: network, tmp_dir: folder} do
-    # Neither line counts, so host 1 needs the other's name.
     file = Path.join(folder, "hosts")
-    File.write!(file, "127.0.1.1 room9.test\n10.99.0.1 room9.test\n")
+    File.write!(file, "10.77.0.1 room9.test\n")
     here = Host.with_hosts_file(Lan.host(network, 1), file)
     {server, here} = NameServer.start(here, folder, %{})
     one = here |> Lan.room(host_name: "room9.test") |> Lan.child(@only_listens)
@@ -40,26 +39,6 @@ defmodule NativeGossip.Cluster.Resolve.SelectionTest do
 
   test "a dial that waits for an unknown name doesn't shut out the peer's", context do
     assert peer_gets_in?(context)
-  end
-
-  describe "with an own network on which the peer isn't heard" do
-    setup %{here: here} do
-      Namespace.ip(here.enter, ["addr add 10.99.0.1/24 dev eth0"])
-    end
-
-    test "a dial still needs the name, and doesn't shut out the peer's", context do
-      assert peer_gets_in?(context)
-    end
-
-    test "a peer that has left needs no name, since it may come back there", context do
-      %{one: one, other: other} = context
-      target = Beam.call(one, Target, :new, ["app", "room2.test", :inet])
-      check = fn -> Beam.call(one, Selection, :check, [target]) end
-      assert check.() == {:error, :nxdomain}
-
-      Beam.call(other, NativeGossip, :drain, [:lan])
-      Await.until("it counts as unheard", check, &(&1 == :ok))
-    end
   end
 
   test "net_kernel doesn't wait for a resolver that never answers", %{one: one} do

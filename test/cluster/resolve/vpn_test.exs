@@ -6,7 +6,7 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
 
   alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Mesh, Namespace}
   alias NativeGossip.Dev.Network.{Filter, Host}
-  alias NativeGossip.Test.{Global, Manual, NameServer}
+  alias NativeGossip.Test.{Manual, NameServer}
 
   @moduletag :tmp_dir
 
@@ -165,27 +165,22 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
       end
     end
 
-    test "a stale line gives way to an address in its /24", context do
-      File.write!(context.hosts_file, "10.77.0.55 room2\n")
+    test "a line in the /24 of the heartbeats may lead into a VPN too", context do
+      File.write!(context.hosts_file, "10.77.0.194 room2\n")
+      Namespace.ip(context.here.enter, ["route add prohibit 10.77.0.192/28"])
       {_server, one, other} = hear(context, "room9", "room2", %{})
-      assert connect(one, other)
-      assert dialled(one, other) == @lan
-    end
-
-    test "an own address that the host has opens all of its subnet", context do
-      Namespace.ip(context.here.enter, ["addr add 10.99.0.9/8 dev eth0"])
-      {_server, one, other} = hear(context, "10.99.0.9", "10.8.0.2", %{})
-      assert connect(one, other)
-      assert dialled(one, other) == @lan
+      refute connect(one, other)
+      assert probe(one, other).fix =~ @both_cures
     end
   end
 
-  for {kind, ours, theirs, cure} <- [
-        {"line", "room9", "room2", "/etc/hosts"},
-        {"address", "127.0.0.9", "127.0.0.2", "its host's address"}
+  for {kind, ours, theirs, line, cure} <- [
+        {"line at 127.0.0.2", "room9", "room2", "127.0.0.2 room2", "/etc/hosts"},
+        {"line at 127.0.0.1", "room9", "room2", "127.0.0.1 room2", "/etc/hosts"},
+        {"address at the loopback", "127.0.0.9", "127.0.0.2", "", "its host's address"}
       ] do
-    test "a peer's #{kind} at the loopback may be a tunnel, and is waited for", context do
-      File.write!(context.hosts_file, "127.0.0.2 room2\n")
+    test "a peer's #{kind} may be a tunnel, and is waited for", context do
+      File.write!(context.hosts_file, unquote(line))
       {_server, one, other} = hear(context, unquote(ours), unquote(theirs), %{})
       refute connect(one, other)
 
@@ -205,64 +200,37 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
   end
 
   for {line, ours} <- [
-        {"127.0.0.1 room2", "room9"},
         {"127.0.1.1 room2", "room9"},
-        {"127.0.0.2 room2", "room2"}
+        {"0.0.0.0 room2", "room9"},
+        {"10.77.0.1 room2", "room2"}
       ] do
-    test "on #{ours}, the line #{line} is no tunnel", context do
+    test "on #{ours}, the line #{line} says nothing about the peer, for the doctor too",
+         context do
       File.write!(context.hosts_file, unquote(line))
 
       one =
         Lan.beam(%{context.here | address: unquote(ours)}, name: "one", args: Lan.resolve_flag())
 
       other = start(context.there, "room2", @only_listens)
-      await_heard(Lan.child(one, @only_listens), other)
+      await_heard(Lan.child(one, [heartbeat_interval: 200] ++ @only_listens), other)
       assert connect(one, other)
       assert dialled(one, other) == @lan
-    end
-  end
 
-  test "a name that a blocklist leads to 0.0.0.0 gives way to the LAN", context do
-    File.write!(context.hosts_file, "0.0.0.0 room2\n")
-    {_server, one, other} = hear(context, "room9", "room2", %{})
-    assert connect(one, other)
-    assert dialled(one, other) == @lan
+      child = [cluster: "app", secret: "the secret of this test"]
+      assert Lan.doctor(Lan.beam(context.here, name: nil), child: child).findings == []
+    end
   end
 
   for {way, ours, hosts} <- [
         {"its address", "10.77.0.1", ""},
-        {"its line in the hosts file", "room9.lan.test", "10.77.0.1 room9.lan.test"},
-        {"a line in the same subnet", "room9.lan.test", "10.77.0.11 room9.lan.test"}
+        {"its line in the hosts file", "room9.lan.test", "10.77.0.1 room9.lan.test"}
       ] do
-    test "a DNS name gives way to the LAN if this node's name leads there by #{way}", context do
+    test "a full name waits although this node's name leads to the LAN by #{way}", context do
       File.write!(context.hosts_file, unquote(hosts))
-      {server, one, other} = hear(context, unquote(ours), "room2.lan.test", %{})
-
-      for records <- [[], [{10, 99, 0, 2}], :silent] do
-        NameServer.put(server, %{{"room2.lan.test", :a} => records})
-        assert connect(one, other)
-        assert dialled(one, other) == @lan
-
-        # Otherwise host 2's `global` may dial again, and that pending dial shuts out ours.
-        Global.await_sync([one, other])
-        Lan.disconnect([one, other])
-      end
+      {_server, one, other} = hear(context, unquote(ours), "room2.lan.test", %{})
+      refute connect(one, other)
+      assert probe(one, other).fix =~ @both_cures
     end
-  end
-
-  test "an own network in the VPN doesn't open the LAN", context do
-    Namespace.ip(context.here.enter, ["addr add 100.64.0.9/32 dev lo"])
-    {_server, one, other} = hear(context, "100.64.0.9", "100.64.0.2", %{})
-    refute connect(one, other)
-  end
-
-  test "this node's own name isn't looked up in the DNS, and opens no network by it", context do
-    File.write!(context.hosts_file, "127.0.1.1 room9.lan.test\n")
-    zone = %{{"room9.lan.test", :a} => [{10, 77, 0, 1}], {"room2.lan.test", :a} => [@vpn]}
-    {server, one, other} = hear(context, "room9.lan.test", "room2.lan.test", zone)
-
-    refute connect(one, other)
-    assert NameServer.count(server, "room9.lan.test") == 0
   end
 
   test "a name like room2.local counts as short, but room2.corp.local doesn't", context do
@@ -354,13 +322,5 @@ defmodule NativeGossip.Cluster.Resolve.VpnTest do
       default = Keyword.delete(child, :resolve)
       assert [%{code: :name_unresolved} | _] = Lan.doctor(outside, child: default).findings
     end
-  end
-
-  test "the doctor outside a node judges by the name of the node beside it", context do
-    Filter.clear(context.here)
-    Mesh.await([start(context.here, "10.77.0.1"), start(context.there, "100.64.0.2")])
-
-    child = [cluster: "app", secret: "the secret of this test"]
-    assert Lan.doctor(Lan.beam(context.here, name: nil), child: child).findings == []
   end
 end

@@ -68,6 +68,7 @@ defmodule NativeGossip.Diagnosis.Probe.Handshake do
   defp read_answers(socket, node, transport, facts) do
     case judge_status(receive_packet(socket, facts.timeout_ms), transport) do
       :challenge_follows -> judge_challenge(receive_packet(socket, facts.timeout_ms), node, facts)
+      :tls_follows -> judge_tls(facts)
       {:refused_as, status} -> {:ok, %{facts | status: status}}
       outcome -> {outcome, facts}
     end
@@ -84,10 +85,7 @@ defmodule NativeGossip.Diagnosis.Probe.Handshake do
 
   # The first argument is the other node's answer, and the second is this node's transport.
   defp judge_status(:tls, :tcp), do: :tls_there
-
-  # Without this node's certificate, the probe would learn nothing from a TLS handshake, so it
-  # stops here.
-  defp judge_status(:tls, _transport), do: :ok
+  defp judge_status(:tls, _transport), do: :tls_follows
 
   defp judge_status({:ok, status}, :tls) when status in @accepting or status in @refusing do
     :tls_here
@@ -102,6 +100,14 @@ defmodule NativeGossip.Diagnosis.Probe.Handshake do
   defp judge_status({:error, :timeout}, _transport), do: :silent
   defp judge_status({:error, _reason}, _transport), do: :closed
   defp judge_status(_foreign, _transport), do: :not_a_node
+
+  # Without this node's certificate, the probe would learn nothing from a TLS handshake. So it
+  # stops here, and the only other node that it can recognise is this one.
+  defp judge_tls(facts) do
+    if Distribution.own_listener?({facts.address, facts.port}),
+      do: {:other_node, %{facts | answered_as: Atom.to_string(node())}},
+      else: {:ok, facts}
+  end
 
   defp judge_challenge(
          {:ok, <<?N, flags::64, _::64, size::16, name::binary-size(size), _::binary>>},
