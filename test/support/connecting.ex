@@ -3,7 +3,7 @@ defmodule NativeGossip.Test.Connecting do
 
   alias Cluster.Strategy.State
   alias NativeGossip.Probe
-  alias NativeGossip.Topology.Connector
+  alias NativeGossip.Topology.{Connector, Distribution}
   alias NativeGossip.Dev.{Await, Beam}
 
   @doc "Tries to connect one node to another, in vain."
@@ -23,6 +23,13 @@ defmodule NativeGossip.Test.Connecting do
   @doc "A topology's own `disconnect`."
   @spec disconnect(node) :: boolean | :ignored
   def disconnect(node), do: Node.disconnect(node)
+
+  @doc "Makes this library, but not Erlang, take these for the node's `-proto_dist`."
+  @spec pretend_protocols(Beam.t(), [charlist]) :: :ok
+  def pretend_protocols(beam, protocols) do
+    flags = %{Beam.call(beam, Distribution, :flags, []) | proto_dist: {:ok, [protocols]}}
+    Beam.call(beam, :persistent_term, :put, [Distribution, flags])
+  end
 
   @doc "Waits until a probe names this cause."
   @spec await_cause(Beam.t(), Beam.t(), atom) :: atom

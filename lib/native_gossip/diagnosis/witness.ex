@@ -23,6 +23,9 @@ defmodule NativeGossip.Diagnosis.Witness do
 
   @cookie {:cookie, "challenge reply rejected"}
 
+  # If Erlang says nothing about an attempt, what it said about an older one is still out of date.
+  @no_reason {nil, nil}
+
   @spec start_link(term) :: GenServer.on_start()
   def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
 
@@ -90,8 +93,7 @@ defmodule NativeGossip.Diagnosis.Witness do
     Causes.put(node, :attempt, {:connect_crashed, reason})
   end
 
-  # Erlang has said nothing about this attempt, so what it said about an older one is out of date.
-  def handle_event([DryRun, :failed], _, %{node: node}, nil), do: note_attempt(node, {nil, nil})
+  def handle_event([DryRun, :failed], _, %{node: node}, nil), do: note_attempt(node, @no_reason)
 
   @doc """
   Call this just before connecting to a node. It starts a process that records the reason if the
@@ -100,17 +102,31 @@ defmodule NativeGossip.Diagnosis.Witness do
   @spec observe(node) :: observer :: pid
   def observe(node) do
     caller = self()
-    spawn(fn -> if Node.alive?(), do: follow_setup(node, Process.monitor(caller), @pauses) end)
+    spawn(fn -> if Node.alive?(), do: follow_setup(node, Process.monitor(caller)) end)
   end
 
-  defp follow_setup(_node, _caller, []), do: :ok
-
-  defp follow_setup(node, caller, [pause | pauses]) do
-    case await_setup(node, caller) do
+  defp follow_setup(node, caller) do
+    case find_reason(node, caller, @pauses) do
       {:ended, reason} -> note_attempt(node, explain(reason))
-      :caller_done -> :ok
-      :not_yet -> if pause(caller, pause) == :ok, do: follow_setup(node, caller, pauses)
+      :first_step_ended -> follow_second_step(node, caller)
+      :unseen -> :ok
     end
+  end
+
+  # If the first step has failed, there is no second one, and no reason.
+  defp follow_second_step(node, caller) do
+    case find_reason(node, caller, @pauses) do
+      {:ended, reason} -> note_attempt(node, explain(reason))
+      _none -> if node not in Node.list(:connected), do: note_attempt(node, @no_reason)
+    end
+  end
+
+  defp find_reason(_node, _caller, []), do: :unseen
+
+  defp find_reason(node, caller, [pause | pauses]) do
+    with :not_yet <- await_setup(node, caller),
+         :ok <- pause(caller, pause),
+         do: find_reason(node, caller, pauses)
   end
 
   defp await_setup(node, caller) do
@@ -127,17 +143,18 @@ defmodule NativeGossip.Diagnosis.Witness do
 
   defp await_exit(setup, caller) do
     receive do
-      # Except on older releases of OTP, the first process only looks up the address, and is
-      # killed. So look again for the next one.
-      {:DOWN, ^setup, _, _, reason} when reason in [:killed, :noproc] -> :not_yet
+      # Except on older releases of OTP, a dial's first step has a process of its own. net_kernel
+      # kills that, whether or not it has found the peer.
+      {:DOWN, ^setup, _, _, :killed} -> :first_step_ended
+      {:DOWN, ^setup, _, _, :noproc} -> :not_yet
       {:DOWN, ^setup, _, _, reason} -> {:ended, reason}
-      {:DOWN, ^caller, _, _, _} -> :caller_done
+      {:DOWN, ^caller, _, _, _} -> :unseen
     end
   end
 
   defp pause(caller, ms) do
     receive do
-      {:DOWN, ^caller, _, _, _} -> :caller_done
+      {:DOWN, ^caller, _, _, _} -> :unseen
     after
       ms -> :ok
     end
@@ -169,7 +186,7 @@ defmodule NativeGossip.Diagnosis.Witness do
         {:tls_both, "#{how} by the other node, as when it rejects this node's certificate"}
 
       :no_reason ->
-        {nil, nil}
+        @no_reason
 
       _no_proof ->
         {nil, Crash.atoms_only(reason)}

@@ -13,30 +13,36 @@ defmodule NativeGossip.Cluster.Resolve.ComebackTest do
 
   @options [connect: {:erlang, :is_atom, []}, probe: false, resolve: :any_network]
 
-  setup %{network: network, tmp_dir: folder} do
+  setup %{network: network, tmp_dir: folder} = context do
     file = Path.join(folder, "hosts")
     File.write!(file, "10.77.0.80 room2\n")
     [here, there, old] = for n <- [1, 2, 80], do: Lan.host(network, n)
 
     # A dial that hangs outlasts this test.
-    one = here |> Host.with_hosts_file(file) |> start("room9", ~w(-kernel net_setuptime 120))
+    args = ~w(-kernel net_setuptime 120) ++ Map.get(context, :args, [])
+    one = here |> Host.with_hosts_file(file) |> start("room9", args)
     %{here: here, there: there, old: old, one: one}
   end
 
   defp start(host, name, args \\ []),
     do: host |> Lan.room(host_name: name, args: args) |> Lan.child(@options)
 
-  defp assert_follows(%{here: here, one: one} = context) do
-    Filter.drop_tcp(context.old, 4369)
+  defp assert_follows(%{here: here, one: one} = context, port \\ 4369) do
+    Filter.drop_tcp(context.old, port)
     Beam.call(one, :erlang, :send, [{:sync, :app@room2}, :hello])
     waiting = fn -> Namespace.read(here.enter, ~w(ss -Htn state syn-sent)) end
-    Await.until("the dial hangs", waiting, &(&1 =~ "10.77.0.80:4369"))
+    Await.until("the dial hangs", waiting, &(&1 =~ "10.77.0.80:#{port}"))
 
     Mesh.await([one, start(context.there, "room2")])
   end
 
   test "a dial to a node that isn't heard follows it to its new address", context do
     assert_follows(context)
+  end
+
+  @tag args: ~w(-erl_epmd_port 6789)
+  test "it also does with a fixed port in place of epmd", context do
+    assert_follows(context, 6789)
   end
 
   test "a dial to a node that has left follows it to its new address", %{one: one} = context do

@@ -120,6 +120,13 @@ defmodule NativeGossip.Cluster.Resolve.ErlangFallbackTest do
     end
   end
 
+  test "a node that isn't heard is dialled where the inetrc leads its address", context do
+    one = context.network |> Lan.host(1) |> beam("one", 9100) |> Lan.child()
+    behind_nat = beam(%{Lan.host(context.network, 2) | address: "192.0.2.2"}, "other", 9100)
+    :ok = Beam.call(one, NativeGossip.Otp, :add_host, [~c"192.0.2.2", {10, 77, 0, 2}])
+    assert Beam.call(one, Node, :connect, [behind_nat.name])
+  end
+
   test "two nodes meet that have one port on two addresses of a host", %{network: network} do
     host = Lan.host(network, 3)
     Interface.add_address(host, 0, "10.77.0.4")

@@ -7,8 +7,7 @@ defmodule NativeGossip.Cluster.Resolve.SelectionTest do
 
   alias NativeGossip.Dev.{Await, Beam, Lan, Patience}
   alias NativeGossip.Dev.Network.Host
-  alias NativeGossip.Resolve.{Selection, Target}
-  alias NativeGossip.Test.{Global, NameServer}
+  alias NativeGossip.Test.{Connecting, NameServer}
 
   @moduletag :tmp_dir
 
@@ -64,7 +63,8 @@ defmodule NativeGossip.Cluster.Resolve.SelectionTest do
 
     {name, host} = NativeGossip.Util.NodeName.split(peer)
     target = NativeGossip.Resolve.Target.new(name, host, :inet)
-    for _check <- 1..checks, uniq: true, do: NativeGossip.Resolve.Selection.check(target)
+    check = fn -> NativeGossip.Resolve.Selection.check(target, fn -> {:error, :searched} end) end
+    for _check <- 1..checks, uniq: true, do: check.()
   end
   """
 
@@ -77,8 +77,10 @@ defmodule NativeGossip.Cluster.Resolve.SelectionTest do
 
     run = &Beam.call(beam, :erlang, :apply, [checker, [&1, &2]], Patience.ms(30_000))
 
-    # These load the code, which can't be done later.
-    Beam.call(beam, NativeGossip.Topology.Distribution, :flags, [])
+    # With such a carrier, the step is that of older releases, also outside net_kernel.
+    Connecting.pretend_protocols(beam, [~c"sidecar"])
+
+    # This loads the code, which can't be done later.
     assert run.(1, 1) == [{:error, :nxdomain}]
 
     # The reader of a FIFO keeps its scheduler until the writer closes it.
@@ -100,30 +102,15 @@ defmodule NativeGossip.Cluster.Resolve.SelectionTest do
   test "net_kernel survives a module that a hot upgrade has replaced under it", context do
     other_version = """
     Code.put_compiler_option(:ignore_module_conflict, true)
-    defmodule NativeGossip.Resolve.Lookup, do: def(needs_name?(:another_type, _), do: true)
+
+    defmodule NativeGossip.Resolve.Selection do
+      def check(:another_type, _search), do: :ok
+      def take(_target), do: nil
+    end
     """
 
     Beam.call(context.one, Code, :eval_string, [other_version])
     NameServer.put(context.server, %{{"room2.test", :a} => [{10, 77, 0, 2}]})
     assert Beam.call(context.one, Node, :connect, [context.other.name])
-  end
-
-  # This takes the step outside net_kernel, as current releases of OTP do.
-  test "a name that fails is tried again after a second, but only if global expects the peer",
-       context do
-    %{one: one, other: other, server: server} = context
-    target = Beam.call(one, Target, :new, ["app", "room2.test", :inet])
-
-    lookups = fn ->
-      before = NameServer.count(server, "room2.test")
-      assert Beam.call(one, Selection, :check, [target]) == {:error, :nxdomain}
-      NameServer.count(server, "room2.test") - before
-    end
-
-    assert lookups.() == 1
-    Global.connect(other, one)
-    Global.await_sync([one, other])
-    assert {microseconds, 2} = :timer.tc(lookups)
-    assert microseconds >= 1_000_000
   end
 end

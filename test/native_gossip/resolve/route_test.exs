@@ -38,8 +38,9 @@ defmodule NativeGossip.Resolve.RouteTest do
     assert Route.sure({:ok, @vpn}, @place, :inet) == :unsure
     assert Route.sure({:error, :timeout}, @place, :inet) == :unsure
 
-    for doubt <- [%{gone: true}, %{unreachable: true}, %{port: 0}, %{addresses: [@lan, @vpn]}] do
-      assert Route.sure({:ok, @lan}, Map.merge(@place, doubt), :inet) == :unsure
+    for doubt <- [%{gone: true}, %{unreachable: true}, %{port: 0}, %{addresses: [@lan, @vpn]}],
+        lookup <- [{:ok, @lan}, {:error, :nxdomain}] do
+      assert Route.sure(lookup, Map.merge(@place, doubt), :inet) == :unsure
     end
   end
 end
