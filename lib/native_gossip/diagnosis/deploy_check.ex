@@ -123,7 +123,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   defp missing_peers(%{status: status} = snapshot) do
     names = for peer <- snapshot.peers, missing?(peer, snapshot), do: peer.name
 
-    if names != [] and Entry.connects_by_erlang?(snapshot.entry) and
+    if names != [] and Entry.builtin_connect?(snapshot.entry.cluster) and
          Otp.Global.takes_part?(node()) do
       others = Words.list(names, &Words.node_name/1)
       problem = "topology #{inspect(status.topology)} hears #{others}, but isn't connected there"

@@ -97,7 +97,7 @@ defmodule NativeGossip.Diagnosis.FailedStart do
   defp probe(entry, snapshot) do
     peer = Enum.find(snapshot.peers, &unexplained?/1)
 
-    if peer && entry.options.probe && Entry.uses_erlang?(entry) do
+    if peer && entry.options.probe && Entry.builtin_connect_or_list?(entry.cluster) do
       problem = snapshot.failing[peer.name][:problem]
       result = Prober.probe(peer, problem, step_timeout: @step_ms)
       findings = StatusRules.of_probe(result, snapshot.failing, snapshot.setup)

@@ -71,7 +71,7 @@ defmodule NativeGossip.Diagnosis.Prober do
   # if `Witness` has recorded a failed attempt. That record shows either that Erlang did dial the
   # node, or that `connect` crashed, which a probe also reports.
   defp dialled_by_erlang?(entry, name) do
-    (Entry.uses_erlang?(entry) or Causes.get(name, :attempt) != nil) and
+    (Entry.builtin_connect_or_list?(entry.cluster) or Causes.get(name, :attempt) != nil) and
       not Cookie.withheld?(entry, name)
   end
 

@@ -7,9 +7,8 @@ defmodule NativeGossip.Topology.Connections do
   alias NativeGossip.Native
   alias NativeGossip.Topology.{Connector, Cookie, Entry}
 
-  # libcluster's defaults.
+  # libcluster's default.
   @list_nodes {:erlang, :nodes, [:connected]}
-  @connect {:net_kernel, :connect_node, []}
 
   # In ms. A custom `list_nodes` may drop a node without a :nodedown, so connected peers are
   # checked again. The stock strategy notices such a loss within the same time.
@@ -30,12 +29,14 @@ defmodule NativeGossip.Topology.Connections do
 
   @doc """
   How often the core asks the strategy to check a peer that is already connected, in ms. Returns
-  nil (never) with libcluster's default `connect` and `list_nodes`, because Erlang then reports
-  every change with a :nodeup or :nodedown.
+  nil (never) with Erlang's plain dial and libcluster's default `list_nodes`, because Erlang then
+  reports every change with a :nodeup or :nodedown.
   """
   @spec refresh_interval(Cluster.Strategy.State.t()) :: 5_000 | nil
-  def refresh_interval(%{connect: @connect, list_nodes: @list_nodes}), do: nil
-  def refresh_interval(_custom), do: @refresh_interval
+  def refresh_interval(cluster) do
+    plain? = Entry.plain_connect?(cluster) and cluster.list_nodes == @list_nodes
+    if plain?, do: nil, else: @refresh_interval
+  end
 
   @doc """
   Makes the calling process follow this node's connections, including those that it already has.

@@ -55,7 +55,8 @@ defmodule NativeGossip.Topology.Cookie do
   @spec flags_cancel?() :: boolean
   def flags_cancel?, do: length(own_flags(flags())) > 1
 
-  defp guards?(entry), do: entry.heartbeat_form == :plain and Entry.connects_by_erlang?(entry)
+  defp guards?(entry),
+    do: entry.heartbeat_form == :plain and Entry.builtin_connect?(entry.cluster)
 
   # A cookie that the user has passed is meant for a cluster, wherever it once came from.
   defp generated?(cookie), do: looks_generated?(cookie) and not passed?(cookie, flags())

@@ -76,21 +76,27 @@ defmodule NativeGossip.Topology.Entry do
   end
 
   @doc """
-  Whether the topology manages ordinary Erlang connections. This is assumed if its `connect` or
-  its `list_nodes` is a function of `:net_kernel`, `:erlang` or `Node`.
+  Whether `connect` is exactly Erlang's dial, so that its steps and its outcome are known. Any
+  other function may reach a peer that Erlang can't, or be misspelt.
   """
-  @spec uses_erlang?(t) :: boolean
-  def uses_erlang?(%__MODULE__{cluster: cluster}) do
-    Enum.any?(
-      [cluster.connect, cluster.list_nodes],
-      &(elem(&1, 0) in [:net_kernel, :erlang, Node])
-    )
-  end
+  @spec plain_connect?(State.t()) :: boolean
+  def plain_connect?(%{connect: connect}),
+    do: connect in [{:net_kernel, :connect_node, []}, {Node, :connect, []}]
 
-  @doc "Whether the topology's `connect` is Erlang's own, which dials every node that it gets."
-  @spec connects_by_erlang?(t) :: boolean
-  def connects_by_erlang?(%__MODULE__{cluster: cluster}),
-    do: elem(cluster.connect, 0) in [:net_kernel, Node]
+  @doc """
+  Whether `connect` is any function of `:net_kernel` or `Node`, such as `hidden_connect_node/1`.
+  Unlike one of the user's own, it dials every node that it gets.
+  """
+  @spec builtin_connect?(State.t()) :: boolean
+  def builtin_connect?(%{connect: {module, _function, _args}}), do: module in [:net_kernel, Node]
+
+  @doc """
+  Whether `connect` or `list_nodes` is built in. The connections then are Erlang's, even if the
+  user's own function makes them.
+  """
+  @spec builtin_connect_or_list?(State.t()) :: boolean
+  def builtin_connect_or_list?(%{connect: connect, list_nodes: list_nodes}),
+    do: Enum.any?([connect, list_nodes], &(elem(&1, 0) in [:net_kernel, :erlang, Node]))
 
   @doc "The addresses that a peer's heartbeats come from. There are none if it isn't heard."
   @spec sources(t, name :: String.t()) :: [:inet.ip_address()]
