@@ -9,7 +9,7 @@ defmodule NativeGossip.Cluster.Resolve.DryRunTest do
   alias NativeGossip.Dev.Network.Filter
   alias NativeGossip.Diagnosis.Causes
   alias NativeGossip.Resolve.DryRun
-  alias NativeGossip.Test.{NameServer, OwnEpmd}
+  alias NativeGossip.Test.{Connecting, NameServer, OwnEpmd}
   alias NativeGossip.Topology.Distribution
 
   @moduletag :tmp_dir
@@ -39,12 +39,18 @@ defmodule NativeGossip.Cluster.Resolve.DryRunTest do
     assert Beam.call(context.other, Node, :connect, [context.one.name])
   end
 
-  @tag flag: []
-  test "nor does it without resolve", context do
-    Filter.drop_tcp(context.old, 4369)
-    start(context.one, resolve: false)
-    await_hanging_dry_run(context, 4369)
-    assert Beam.call(context.other, Node, :connect, [context.one.name])
+  for {setup, flag, resolve} <- [
+        {"without resolve", [], false},
+        {"with our flag, but without resolve", ~w(-epmd_module Elixir.NativeGossip.Epmd), false},
+        {"with resolve, but Erlang's own epmd module", ~w(-epmd_module erl_epmd), true}
+      ] do
+    @tag flag: flag
+    test "nor does it #{setup}", context do
+      Filter.drop_tcp(context.old, 4369)
+      start(context.one, resolve: unquote(resolve))
+      await_hanging_dry_run(context, 4369)
+      assert Beam.call(context.other, Node, :connect, [context.one.name])
+    end
   end
 
   defp await_hanging_dry_run(context, port),
@@ -139,13 +145,37 @@ defmodule NativeGossip.Cluster.Resolve.DryRunTest do
     Await.until("it has succeeded", fn -> Lan.status(one).peers.connected end, &(&1 == 1))
   end
 
-  test "a carrier of the user's own gets no dry run", %{one: one, other: other} do
-    start(one, @only_listens)
-    dials? = fn -> Beam.call(one, DryRun, :connect, [{:erlang, :is_atom, []}, other.name]) end
-    Await.until("a dry run fails", dials?, &(not &1))
+  # Whether `connect` is called after the dry run.
+  defp dials?(beam, node), do: Beam.call(beam, DryRun, :connect, [{:erlang, :is_atom, []}, node])
 
-    flags = %{Beam.call(one, Distribution, :flags, []) | proto_dist: {:ok, [[~c"sidecar"]]}}
-    Beam.call(one, :persistent_term, :put, [Distribution, flags])
-    assert dials?.()
+  defp await_failing_dry_run(beam, node),
+    do: Await.until("a dry run fails", fn -> dials?(beam, node) end, &(not &1))
+
+  for {setup, protocols} <- [
+        {"a carrier of the user's own gets", [~c"sidecar"]},
+        {"several protocols get", [~c"inet_tcp", ~c"inet6_tcp"]}
+      ] do
+    test "#{setup} no dry run", %{one: one, other: other} do
+      await_failing_dry_run(start(one, @only_listens), other.name)
+      Connecting.pretend_protocols(one, unquote(protocols))
+      assert dials?(one, other.name)
+    end
+  end
+
+  @tag flag: []
+  test "without resolve, a node that Erlang wouldn't dial gets none", %{one: one, other: other} do
+    await_failing_dry_run(one, other.name)
+    :ok = Beam.call(one, :net_kernel, :allow, [[:"friend@room3.test"]])
+    assert dials?(one, other.name)
+
+    :ok = Beam.call(one, :net_kernel, :allow, [[other.name]])
+    await_failing_dry_run(one, other.name)
+  end
+
+  @tag flag: []
+  test "without resolve, it follows the inetrc's line for an address", %{one: one} do
+    await_failing_dry_run(one, :"app@10.77.0.80")
+    :ok = Beam.call(one, NativeGossip.Otp, :add_host, [~c"10.77.0.80", {10, 77, 0, 2}])
+    assert dials?(one, :"app@10.77.0.80")
   end
 end
