@@ -328,6 +328,40 @@ defmodule NativeGossip.Repair.GlobalGuardTest.HeldLock do
   end
 end
 
+defmodule NativeGossip.Repair.GlobalGuardTest.Majority do
+  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
+
+  alias NativeGossip.Repair.NameExchange
+
+  # Node a has forgotten b, and one of the nodes holds a lock. Returns the result of a's repair.
+  defp repair(epmd, holder, places) do
+    [a, b, c] = beams = for name <- ~w(a b c), do: start(epmd, name)
+    named = %{a: a, b: b, c: c}
+    Enum.each([b, c], &connect(a, &1))
+    await_sync(beams)
+    forget(a, b)
+    lock(named[holder], :resource, Enum.map(places, &named[&1].name))
+
+    side = Beam.call(a, NameExchange, :sides, [])[b.name]
+    {:stalled, stall} = Beam.call(a, NameExchange, :progress, [b.name, side, nil])
+    restart = fn -> Beam.call(a, NameExchange, :restart, [b.name, stall]) end
+    Await.until("it has decided", restart, &(&1 != :postponed))
+  end
+
+  for {holder, places, result} <- [
+        {:a, [:a, :b], :locked},
+        {:b, [:a, :b], :locked},
+        {:b, [:a, :b, :c], :restarted},
+        {:a, [:a, :c], :restarted},
+        {:c, [:a, :b], :restarted}
+      ] do
+    test "a repair of a and b is #{result} if #{holder} holds a lock on #{inspect(places)}",
+         %{epmd: epmd} do
+      assert repair(epmd, unquote(holder), unquote(places)) == unquote(result)
+    end
+  end
+end
+
 defmodule NativeGossip.Repair.GlobalGuardTest.Frozen do
   use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
