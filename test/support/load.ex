@@ -29,6 +29,25 @@ defmodule NativeGossip.Test.Load do
     do: :erlang.send({:nobody, node}, :binary.copy("x", 50_000_000), [:noconnect])
 
   @doc """
+  Runs in a node. Sends to a process of a frozen node until the OS takes no more, but not so much
+  that messages stay in Erlang's own queue. Returns their number.
+  """
+  @spec fill(node, Process.dest()) :: pos_integer
+  def fill(node, inbox) do
+    socket = NativeGossip.Topology.Distribution.sockets([node])[node]
+
+    full_after? = fn ms ->
+      Process.sleep(ms)
+      Port.info(socket, :queue_size) != {:queue_size, 0}
+    end
+
+    Enum.find(Stream.iterate(1, &(&1 + 1)), fn _count ->
+      send(inbox, :binary.copy("x", 30_000))
+      full_after?.(10) and full_after?.(500)
+    end)
+  end
+
+  @doc """
   Runs in a node. Connects to another one, sends more than the OS takes, and disconnects 30 ms
   later.
   """
