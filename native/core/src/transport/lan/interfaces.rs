@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use super::scan::Route;
 use crate::model::{
     Fault, InterfaceAddress, InterfaceSelection, InterfaceSelector, MissingReason, Network,
     ScannedAddress,
@@ -24,26 +25,28 @@ struct Host<'a> {
     found: Vec<&'a ScannedAddress>,
     /// The interface to which the system routes the group, unless it is down.
     routed: Option<&'a ScannedAddress>,
+    /// The tunnel into which the user has routed the group, even if it is down.
+    chosen_tunnel: Option<&'a ScannedAddress>,
     /// The address in this node's name.
     name_address: Option<IpAddr>,
 }
 
-/// Chooses the interfaces to join on. `routed` is the index of the one to which the system routes
-/// the group, and `name_address` is the address in our node's name.
+/// Chooses the interfaces to join on. `route` is the system's route to the group, and
+/// `name_address` is the address in our node's name.
 ///
 /// A VPN may take over the route, although the other nodes are still on the local network. So a
-/// route into a point-to-point tunnel counts as no route. Other VPNs look like Ethernet and can't
-/// be recognised. For those, `remembered` keeps the names of the interfaces that had the route
-/// earlier, and these stay chosen whenever they are up.
+/// point-to-point tunnel that takes all routes counts as no route. Other VPNs look like Ethernet
+/// and can't be recognised. For those, `remembered` keeps the names of the interfaces that had the
+/// route earlier, and these stay chosen whenever they are up.
 pub(super) fn choose(
     wanted: &InterfaceSelection,
     group: IpAddr,
     found: &[ScannedAddress],
-    routed: Option<u32>,
+    route: Option<Route>,
     name_address: Option<IpAddr>,
     remembered: &mut Vec<String>,
 ) -> Chosen {
-    let host = Host::new(group, found, routed, name_address);
+    let host = Host::new(group, found, route, name_address);
     if let Some(routed) = host.routed {
         remember(remembered, device(&routed.interface.name));
     }
@@ -131,18 +134,20 @@ impl<'a> Host<'a> {
     fn new(
         group: IpAddr,
         found: &'a [ScannedAddress],
-        routed: Option<u32>,
+        route: Option<Route>,
         name_address: Option<IpAddr>,
     ) -> Self {
         let found: Vec<_> = found
             .iter()
             .filter(|found| found.interface.address.is_ipv4() == group.is_ipv4())
             .collect();
-        let routed = found
-            .iter()
-            .copied()
-            .find(|found| found.is_up && Some(found.interface.index) == routed);
-        Self { group, found, routed, name_address }
+        let has_route = |found: &&ScannedAddress| {
+            route.is_some_and(|route| route.index == found.interface.index)
+        };
+        let routed = found.iter().copied().filter(has_route).find(|found| found.is_up);
+        let is_chosen_tunnel = route.is_some_and(|route| route.is_chosen_tunnel);
+        let chosen_tunnel = found.iter().copied().find(has_route).filter(|_| is_chosen_tunnel);
+        Self { group, found, routed, chosen_tunnel, name_address }
     }
 
     fn listed(&self, selectors: &[InterfaceSelector], remembered: &[String]) -> Chosen {
@@ -159,9 +164,13 @@ impl<'a> Host<'a> {
     }
 
     fn by_route(&self, remembered: &[String]) -> Chosen {
+        // A user routes the group into a tunnel to keep heartbeats inside it, so no other interface
+        // is added, and none stands in while the tunnel has no link.
+        if let Some(tunnel) = self.chosen_tunnel {
+            return self.selected(&InterfaceSelector::Name(tunnel.interface.name.clone()));
+        }
         let Some(routed) = self.routed else { return self.all() };
-        // A user routes the group to the loopback to keep discovery on this host, so no other
-        // interface is added.
+        // Likewise, a route to the loopback keeps discovery on this host.
         if self.is_loopback(&routed.interface) {
             return Chosen::only(routed.interface.clone());
         }

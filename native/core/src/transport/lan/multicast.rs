@@ -67,12 +67,11 @@ impl Multicast {
         scan: &Scan,
         name_address: Option<IpAddr>,
     ) -> Vec<InterfaceAddress> {
-        let (found, routed) = (scan.addresses(), scan.routed());
         let chosen = choose(
             &self.wanted,
             self.target.ip(),
-            found,
-            routed,
+            scan.addresses(),
+            scan.route(),
             name_address,
             &mut self.remembered,
         );

@@ -2,13 +2,26 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
-use crate::model::{Fault, InterfaceAddress, Network, ScanStep, ScannedAddress};
+use crate::model::{Fault, InterfaceAddress, Network, ScanStep, ScannedAddress, SystemError};
+
+/// Stands for any address on the Internet. It is reserved for documentation, so it has no route of
+/// its own. Looking up a route sends nothing.
+const ORDINARY: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 1);
 
 #[derive(Default)]
 pub(crate) struct Scan {
     addresses: Vec<ScannedAddress>,
-    /// The index of the interface to which the system routes our heartbeats.
-    routed: Option<u32>,
+    route: Option<Route>,
+}
+
+/// Where the system routes our heartbeats.
+#[derive(Clone, Copy)]
+pub(super) struct Route {
+    /// The index of the interface.
+    pub(super) index: u32,
+    /// Whether that is a point-to-point tunnel which ordinary addresses don't take. So the user has
+    /// routed the group there, and not a VPN that takes all routes.
+    pub(super) is_chosen_tunnel: bool,
 }
 
 /// An IPv4 subnet that this host is in. `host_mask` is the first field, so that subnets are ordered
@@ -31,11 +44,13 @@ impl Scan {
     ) -> Result<(), Fault> {
         let fault = |step| move |error| Fault::Scan { step, error };
         let addresses = network.interfaces().map_err(fault(ScanStep::Interfaces))?;
-        let routed = match target {
-            Some(target) => network.route(target).map_err(fault(ScanStep::Route))?,
+        let route = match target {
+            Some(target) => {
+                Route::look_up(network, target, &addresses).map_err(fault(ScanStep::Route))?
+            }
             None => None,
         };
-        *self = Self { addresses, routed };
+        *self = Self { addresses, route };
         Ok(())
     }
 
@@ -43,12 +58,16 @@ impl Scan {
         &self.addresses
     }
 
+    pub(super) fn route(&self) -> Option<Route> {
+        self.route
+    }
+
     pub(super) fn routed(&self) -> Option<u32> {
-        self.routed
+        self.route.map(|route| route.index)
     }
 
     pub(super) fn routed_interface(&self) -> Option<&InterfaceAddress> {
-        self.interface(self.routed)
+        self.interface(self.routed())
     }
 
     pub(crate) fn has_address(&self, address: IpAddr) -> bool {
@@ -112,6 +131,21 @@ impl Scan {
 
     fn all(&self) -> impl Iterator<Item = &InterfaceAddress> {
         self.addresses.iter().map(|found| &found.interface)
+    }
+}
+
+impl Route {
+    fn look_up(
+        network: &mut impl Network,
+        target: SocketAddrV4,
+        addresses: &[ScannedAddress],
+    ) -> Result<Option<Self>, SystemError> {
+        let Some(index) = network.route(target)? else { return Ok(None) };
+        let is_tunnel =
+            addresses.iter().any(|found| found.interface.index == index && found.is_point_to_point);
+        let ordinary = SocketAddrV4::new(ORDINARY, target.port());
+        let is_chosen_tunnel = is_tunnel && network.route(ordinary)? != Some(index);
+        Ok(Some(Self { index, is_chosen_tunnel }))
     }
 }
 

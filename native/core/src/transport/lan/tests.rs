@@ -124,6 +124,26 @@ fn a_node_that_starts_while_a_vpn_has_the_route_joins_the_local_network_too() {
 }
 
 #[test]
+fn a_tunnel_that_only_has_the_route_to_the_group_is_the_only_interface() {
+    let found = [eth0(), interface("utun4", 9, [10, 8, 0, 6])];
+    for default_route in [found.first(), None] {
+        let mut host = Host::new(InterfaceSelection::Routed);
+        host.lan.set_name_address(secs(0), Some(eth0().address));
+        assert_eq!(host.scan(0, &found[..1], default_route), ["join on eth0"]);
+        host.network.multicast_routed = Some(9);
+        assert_eq!(host.scan(2, &found, default_route), ["leave on eth0", "join on utun4"]);
+
+        // The tunnel loses its link, and keeps the route.
+        host.network.addresses[1].is_up = false;
+        host.lan.reconcile(secs(4), &mut host.network);
+        assert_eq!(host.network.take_calls(), ["leave on utun4"]);
+
+        host.network.multicast_routed = None;
+        assert_eq!(host.scan(6, &found[..1], default_route), ["join on eth0"]);
+    }
+}
+
+#[test]
 fn an_echo_without_its_interface_only_counts_for_the_interface_that_sent_it() {
     let mut host = Host::new(InterfaceSelection::All);
     host.scan(0, &[eth0(), tun0()], None);

@@ -35,6 +35,10 @@ fn host() -> Vec<ScannedAddress> {
     ])
 }
 
+fn route(index: u32) -> Route {
+    Route { index, is_chosen_tunnel: false }
+}
+
 fn listed(names: &[&str]) -> InterfaceSelection {
     let selector = |text: &&str| match text.parse() {
         Ok(address) => InterfaceSelector::Address(address),
@@ -52,7 +56,7 @@ fn chosen(
 ) -> (Vec<String>, usize) {
     let mut remembered = vec!["eth2".to_owned()];
     let routed = found.iter().find(|f| Some(f.interface.address) == routed.map(address));
-    let routed = routed.map(|routed| routed.interface.index);
+    let routed = routed.map(|routed| route(routed.interface.index));
     let chosen = choose(wanted, address(group), found, routed, None, &mut remembered);
     let shown = |i: &InterfaceAddress| format!("{} {}", i.name, i.address);
     (chosen.interfaces.iter().map(shown).collect(), chosen.missing.len())
@@ -102,7 +106,7 @@ fn the_interface_with_the_address_in_our_name_is_added_unless_the_route_leads_to
         (1, "10.1.0.1", &["lo"]),
     ] {
         let (wanted, named) = (InterfaceSelection::Routed, Some(address(named)));
-        let chosen = choose(&wanted, GROUP, &host(), Some(routed), named, &mut vec![]);
+        let chosen = choose(&wanted, GROUP, &host(), Some(route(routed)), named, &mut vec![]);
         assert_eq!(chosen.interfaces.iter().map(|i| &i.name).collect::<Vec<_>>(), expected);
     }
 }
