@@ -8,7 +8,7 @@ defmodule NativeGossip.Diagnosis.Witness do
 
   alias NativeGossip.Otp
   alias NativeGossip.Diagnosis.Causes
-  alias NativeGossip.Resolve.DryRun
+  alias NativeGossip.Resolve.{DryRun, Selection}
   alias NativeGossip.Topology.Connector
   alias NativeGossip.Util.Crash
 
@@ -22,9 +22,6 @@ defmodule NativeGossip.Diagnosis.Witness do
   @pauses [0, 0, 0, 0, 1, 1, 2, 3, 5, 8, 13, 21]
 
   @cookie {:cookie, "challenge reply rejected"}
-
-  # If Erlang says nothing about an attempt, what it said about an older one is still out of date.
-  @no_reason {nil, nil}
 
   @spec start_link(term) :: GenServer.on_start()
   def start_link(_), do: GenServer.start_link(__MODULE__, [], name: __MODULE__)
@@ -93,7 +90,8 @@ defmodule NativeGossip.Diagnosis.Witness do
     Causes.put(node, :attempt, {:connect_crashed, reason})
   end
 
-  def handle_event([DryRun, :failed], _, %{node: node}, nil), do: note_attempt(node, @no_reason)
+  # Erlang has said nothing about this attempt, so what it said about an older one is out of date.
+  def handle_event([DryRun, :failed], _, %{node: node}, nil), do: note_attempt(node, {nil, nil})
 
   @doc """
   Call this just before connecting to a node. It starts a process that records the reason if the
@@ -102,31 +100,25 @@ defmodule NativeGossip.Diagnosis.Witness do
   @spec observe(node) :: observer :: pid
   def observe(node) do
     caller = self()
-    spawn(fn -> if Node.alive?(), do: follow_setup(node, Process.monitor(caller)) end)
+    spawn(fn -> if Node.alive?(), do: follow_setup(node, Process.monitor(caller), @pauses) end)
   end
 
-  defp follow_setup(node, caller) do
-    case find_reason(node, caller, @pauses) do
-      {:ended, reason} -> note_attempt(node, explain(reason))
-      :first_step_ended -> follow_second_step(node, caller)
-      :unseen -> :ok
-    end
-  end
+  defp follow_setup(node, _caller, []), do: note_failed_search(node)
 
-  # If the first step has failed, there is no second one, and no reason.
-  defp follow_second_step(node, caller) do
-    case find_reason(node, caller, @pauses) do
-      {:ended, reason} -> note_attempt(node, explain(reason))
-      _none -> if node not in Node.list(:connected), do: note_attempt(node, @no_reason)
-    end
-  end
-
-  defp find_reason(_node, _caller, []), do: :unseen
-
-  defp find_reason(node, caller, [pause | pauses]) do
+  defp follow_setup(node, caller, [pause | pauses]) do
     with :not_yet <- await_setup(node, caller),
-         :ok <- pause(caller, pause),
-         do: find_reason(node, caller, pauses)
+         :ok <- pause(caller, pause) do
+      follow_setup(node, caller, pauses)
+    else
+      {:ended, reason} -> note_attempt(node, explain(reason))
+      :caller_done -> note_failed_search(node)
+    end
+  end
+
+  # A dial that fails in its first step has no process that exits with a reason.
+  defp note_failed_search(node) do
+    failed? = Selection.found_nothing?(node) and node not in Node.list(:connected)
+    if failed?, do: note_attempt(node, {nil, nil})
   end
 
   defp await_setup(node, caller) do
@@ -143,18 +135,17 @@ defmodule NativeGossip.Diagnosis.Witness do
 
   defp await_exit(setup, caller) do
     receive do
-      # Except on older releases of OTP, a dial's first step has a process of its own. net_kernel
-      # kills that, whether or not it has found the peer.
-      {:DOWN, ^setup, _, _, :killed} -> :first_step_ended
-      {:DOWN, ^setup, _, _, :noproc} -> :not_yet
+      # Except on older releases of OTP, the first process only searches for the peer, and is
+      # killed. So look again for the next one.
+      {:DOWN, ^setup, _, _, reason} when reason in [:killed, :noproc] -> :not_yet
       {:DOWN, ^setup, _, _, reason} -> {:ended, reason}
-      {:DOWN, ^caller, _, _, _} -> :unseen
+      {:DOWN, ^caller, _, _, _} -> :caller_done
     end
   end
 
   defp pause(caller, ms) do
     receive do
-      {:DOWN, ^caller, _, _, _} -> :unseen
+      {:DOWN, ^caller, _, _, _} -> :caller_done
     after
       ms -> :ok
     end
@@ -186,7 +177,7 @@ defmodule NativeGossip.Diagnosis.Witness do
         {:tls_both, "#{how} by the other node, as when it rejects this node's certificate"}
 
       :no_reason ->
-        @no_reason
+        {nil, nil}
 
       _no_proof ->
         {nil, Crash.atoms_only(reason)}

@@ -16,18 +16,21 @@ defmodule NativeGossip.Cluster.Resolve.AnyNetworkAdviceTest do
 
   # The hosts in the two names, and the hosts file that both have.
   @shared_name {~w(pi.test pi.test), "127.0.1.1 pi.test"}
+  @unknown_names {~w(room1.test room2.test), ""}
+  @stale_addresses {~w(10.77.0.80 10.77.0.80), ""}
+  @localhost {~w(localhost localhost), "127.0.0.1 localhost"}
   @wrong_lines {~w(room1 room2), "10.77.0.80 room1 room2"}
 
-  for {setup, names, args, tls?} <- [
-        {"full names that don't resolve", {~w(room1.test room2.test), ""}, @pinned, false},
-        {"a shared full name", @shared_name, @pinned, false},
-        {"a shared full name, with TLS", @shared_name, @pinned, true},
-        {"a shared full name, with TLS and no epmd", @shared_name, @without_epmd, true},
-        {"two stale addresses", {~w(10.77.0.80 10.77.0.80), ""}, @pinned, false},
-        {"two wrong lines", @wrong_lines, @pinned, false},
-        {"two wrong lines, with TLS", @wrong_lines, @pinned, true},
-        {"two names at localhost", {~w(localhost localhost), "127.0.0.1 localhost"}, @pinned,
-         false}
+  # With TLS, a probe can't tell another node from the peer, unless that is this node itself.
+  for {setup, names, args, tls?, code} <- [
+        {"full names that don't resolve", @unknown_names, @pinned, false, :name_unresolved},
+        {"a shared full name", @shared_name, @pinned, false, :name_loopback},
+        {"a shared full name, with TLS", @shared_name, @pinned, true, :name_loopback},
+        {"the same without epmd", @shared_name, @without_epmd, true, :name_loopback},
+        {"two stale addresses", @stale_addresses, @pinned, false, :name_elsewhere},
+        {"two wrong lines", @wrong_lines, @pinned, false, :name_elsewhere},
+        {"two wrong lines, with TLS", @wrong_lines, @pinned, true, :unknown},
+        {"two names at localhost", @localhost, @pinned, false, :name_loopback}
       ] do
     test setup, context do
       args = unquote(args) ++ if unquote(tls?), do: Tls.arguments(context.tmp_dir), else: []
@@ -37,8 +40,8 @@ defmodule NativeGossip.Cluster.Resolve.AnyNetworkAdviceTest do
       beams = Enum.map(boot(context, unquote(names), args), &Lan.child/1)
 
       for beam <- beams do
-        advice = fn -> Enum.map_join(Lan.status(beam).findings, "\n", & &1.fix) end
-        Await.until("a finding names the option", advice, &(&1 =~ "set resolve: :any_network"))
+        find = fn -> Enum.find(Lan.status(beam).findings, &(&1.code == unquote(code))) end
+        assert Await.until("it has the finding", find, & &1).fix =~ "set resolve: :any_network"
         assert Beam.connected(beam) == []
       end
 

@@ -38,8 +38,8 @@ defmodule NativeGossip.Cluster.Resolve.SearchFirstTest do
     Await.until("the search hangs", waiting, &(&1 =~ "10.77.0.80:9100"))
   end
 
-  # The tests of this project run on OTP 25, and on the latest release.
-  if System.otp_release() >= "28" do
+  # On older releases of OTP, the first step runs inside net_kernel, and doesn't search.
+  if System.otp_release() >= "29" or {:setup_check, 5} in :net_kernel.module_info(:functions) do
     test "a message to the old address doesn't shut out the peer's dial, and arrives", context do
       %{one: one, other: other} = context
       Enum.each([4369, 9100], &Filter.drop_tcp(context.old, &1))
@@ -70,7 +70,7 @@ defmodule NativeGossip.Cluster.Resolve.SearchFirstTest do
     Filter.clear(context.old)
 
     cause = fn -> Beam.call(one, Causes, :get, [other.name, :attempt]) end
-    Await.until("the cause is dropped", cause, &(&1 != {nil, :older_reason}))
+    Await.until("the cause is dropped", cause, &(&1 == {nil, nil}))
   end
 
   # The calls below are outside net_kernel, as the first step is on current releases of OTP.
