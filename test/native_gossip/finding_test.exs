@@ -242,10 +242,21 @@ defmodule NativeGossip.FindingTest do
       )
 
     facts = %{failing: %{}, problems: [], hidden: [], twin: nil, alone?: true, setup: %Setup{}}
-    StatusRules.of_topology(status, Enum.into(changes, facts), [])
+    StatusRules.of_topology(status, Enum.into([names_used_up?: false] ++ changes, facts), [])
   end
 
   defp codes(status), do: Enum.map(findings(status, []), & &1.code)
+
+  test "over_limit becomes a warning once unsigned names have used up their limit" do
+    refused = [last_refused: %{over_limit: %{source: {@ip, 1}, interface: "eth0", ms: 0}}]
+    assert [%{code: :over_limit, level: :info}] = findings(refused, [])
+
+    assert [%{level: :warning, fix: fix}] = findings(refused, names_used_up?: true)
+    assert fix =~ "Add a secret, and restart this node"
+
+    assert [%{fix: fix}] = findings(refused, names_used_up?: true, setup: %Setup{secret?: true})
+    assert fix =~ "authentication: :required"
+  end
 
   test "without probes, Erlang's own words explain a connection that keeps ending" do
     failing = %{"cut@h" => %{problem: :unstable, peer: %{name: "cut@h"}, probe: nil}}

@@ -36,6 +36,7 @@ pub(crate) fn status_map<'a>(env: Env<'a>, status: &Status) -> Term<'a> {
         send_failures: status.send_failures,
         interval_ms: millis(status.longest_gap),
         overloaded: status.is_overloaded,
+        names_used_up: status.are_names_used_up,
         readiness: readiness_map(env, &status.readiness),
         peers: named(env, status.census.states.iter().copied()),
         heard: status.census.heard,

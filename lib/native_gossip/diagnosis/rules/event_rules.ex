@@ -34,6 +34,7 @@ defmodule NativeGossip.Diagnosis.Rules.EventRules do
   # have the same patterns, so they probably all refuse each other.
   def level(:packets_refused, %{cause: :filtered, alone: true, excludes_self: true}), do: :warning
 
+  def level(:packets_refused, %{cause: :over_limit, names_used_up: true}), do: :warning
   def level(:packets_refused, %{cause: cause}), do: Table.level(cause)
   def level(:clock_moved, %{off_ms: 0}), do: :info
   def level(:cluster_awaited, %{names_missing: true}), do: :warning

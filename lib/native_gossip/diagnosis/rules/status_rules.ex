@@ -31,6 +31,7 @@ defmodule NativeGossip.Diagnosis.Rules.StatusRules do
           twin: %{source: Status.socket_address(), waiting: boolean} | nil,
           setup: Setup.t(),
           alone?: boolean,
+          names_used_up?: boolean,
           probes?: boolean
         }
 
@@ -73,7 +74,8 @@ defmodule NativeGossip.Diagnosis.Rules.StatusRules do
     all? = facts.alone? and Address.loopback_name?(status.node)
 
     for {cause, last} <- recent, all? or not from_twin?(cause, recent) do
-      fields = %{cause: cause, alone: facts.alone?, heartbeat_form: status.heartbeat_form}
+      fields = %{cause: cause, alone: facts.alone?, names_used_up: facts.names_used_up?}
+      fields = Map.put(fields, :heartbeat_form, status.heartbeat_form)
       Event.refusal(Map.merge(last, fields), facts.setup)
     end
   end

@@ -106,6 +106,7 @@ defmodule NativeGossip.Topology.Events.EventTable do
         ] ++ @arrival ++ [@logged],
       optional: [
         {:alone, "boolean", "whether this node has no peer"},
+        {:names_used_up, "boolean", "whether it accepts no more new names without a signature"},
         @form,
         {:cluster, "String.t() | nil", "this node's label, if the cause is `:cluster`"},
         {:allow, "[String.t()]", "this node's patterns, if the cause is `:filtered`"},

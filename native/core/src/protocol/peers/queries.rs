@@ -25,6 +25,11 @@ impl Peers {
         self.alive
     }
 
+    /// Whether unsigned heartbeats have brought all the names that they may.
+    pub(crate) fn are_names_used_up(&self) -> bool {
+        self.new_names.are_used_up()
+    }
+
     /// When the next peer may be dialled.
     pub(crate) fn next_turn(&self) -> Option<Time> {
         self.dials.deadline()
