@@ -123,24 +123,19 @@ defmodule NativeGossip.Docs.RecipesTest do
   describe "the archive" do
     @describetag skip: Requirement.unix()
 
-    setup %{tmp_dir: folder} do
-      for file <- ~w(tmp/runtime.config lib/my_app/priv/tmp/asset) do
-        path = Path.join([folder, "_build/prod/rel/my_app", file])
-        File.mkdir_p!(Path.dirname(path))
-        File.touch!(path)
-      end
-
+    setup do
       %{recipe: Manual.block(@deploying, "for each deploy, in your project")}
     end
 
-    test "lacks the config of a local run, but no other folder `tmp`",
+    test "lacks what an earlier build or a local run has left",
          %{tmp_dir: folder, recipe: recipe} do
-      Shell.stand_in(folder, "mix", "")
+      Shell.stand_in(folder, "mix", ~S(mkdir -p "$3/bin" && touch "$3/bin/my_app"))
 
       for _run <- 1..2 do
-        files = Shell.run!(folder, recipe <> "tar -tzf my_app.tar.gz")
-        assert files =~ "priv/tmp/asset"
-        refute files =~ "runtime.config"
+        Shell.run!(folder, "mkdir -p _build/prod/rel/my_app/tmp _build/prod/rel/my_app/erts-1")
+
+        assert Shell.run!(folder, recipe <> "tar -tzf my_app.tar.gz") ==
+                 "./\n./bin/\n./bin/my_app\n"
       end
     end
 
@@ -298,6 +293,41 @@ defmodule NativeGossip.Docs.RecipesTest do
     test "fails after 90 s, and leaves the shell open", %{tmp_dir: folder} do
       assert retry(folder, 2_000) == {"1 after 90 s\n", 0}
     end
+  end
+
+  describe "the lines for env.sh.eex" do
+    @describetag skip: Requirement.unix()
+
+    defp check_tls(folder) do
+      lines = Manual.block(@encryption, "rel/env.sh.eex")
+      Shell.run(folder, "export LC_ALL=C.UTF-8 RELEASE_COMMAND=start RELEASE_ROOT=.\n" <> lines)
+    end
+
+    test "name a missing tls.conf", %{tmp_dir: folder} do
+      assert {"TLS needs ./tls.conf" <> _, 1} = check_tls(folder)
+    end
+
+    test "judge the PEM file, however tls.conf was saved", %{tmp_dir: folder} do
+      conf =
+        String.replace(Manual.block(@encryption, "rel/overlays/tls.conf"), "/opt/my_app/", "")
+
+      latin1 = String.replace(conf, ~s("},\n), ~s("}, % Schl\xFCssel\n))
+      one_line = conf |> String.split("\n") |> tl() |> Enum.join()
+
+      for text <- [conf, latin1, one_line, String.replace(conf, "\n", "\r\n")] do
+        File.write!("#{folder}/tls.conf", text)
+        File.write!("#{folder}/cluster.pem", "PRIVATE KEY\nBEGIN CERTIFICATE\n")
+        assert check_tls(folder) == {"", 0}
+
+        File.rm!("#{folder}/cluster.pem")
+        assert {"TLS needs the cluster's PEM file" <> _, 1} = check_tls(folder)
+      end
+    end
+  end
+
+  # `bin/my_app remote` can halt the node with status 0.
+  test "the unit restarts the node whatever its exit status" do
+    assert Manual.block(@deploying, "/etc/systemd/system/my_app.service") =~ ~r/^Restart=always$/m
   end
 
   test "RELEASE_TMP is set up before the deploy, which stops the running node" do
