@@ -227,6 +227,19 @@ defmodule NativeGossip.FindingTest do
     assert Finding.sort([info, warning]) == [warning, info]
   end
 
+  test "a wait for names says that a node in another language must be hidden" do
+    {always, _optional} = Events.fields(:cluster_awaited)
+    fields = %{names_missing: true, awaited: 1, connected: [:py@h], outcome: :ok}
+    fields = Map.merge(Map.new(always, &{&1, 2}), fields)
+    assert Events.sentence(:cluster_awaited, fields) =~ ~r/another language.*must be hidden/
+  end
+
+  test "kept_apart names another cookie, whatever the setup" do
+    for setup <- [%Setup{}, %Setup{resolve?: true}] do
+      assert Probe.finding(result(:kept_apart, pair: [:a@h, :b@h]), setup).fix =~ "another cookie"
+    end
+  end
+
   test "the README's finding is a real one" do
     [_, shown] = Regex.run(~r/```text\n(\[cookie\].*?)\n```/s, File.read!("README.md"))
     finding = Probe.finding(%{result(:cookie) | node: :"my_app@10.0.0.6"})

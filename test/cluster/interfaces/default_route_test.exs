@@ -57,6 +57,18 @@ defmodule NativeGossip.Cluster.Interfaces.DefaultRouteTest do
     Await.until("the log says so", fn -> Enum.join(Lan.lines(lone)) end, &(&1 =~ advice))
   end
 
+  test "it also names one that has the address of a used one", %{host: host, beams: [lone | _]} do
+    Namespace.ip(host.enter, [
+      "link add shim up type veth peer name far",
+      "link set far up",
+      "address add #{host.address}/32 dev shim"
+    ])
+
+    Lan.join(lone, [])
+    advice = ~r/\[alone\].*doesn't use shim: /
+    Await.until("the status says so", fn -> "#{Lan.status(lone)}" end, &(&1 =~ advice))
+  end
+
   # The kernel lists interfaces by their index, and counts the memberships of a socket.
   test "with more interfaces than memberships, the routed one is joined and one line is logged",
        %{host: host, beams: [crowded | _] = beams} do

@@ -211,9 +211,7 @@ defmodule NativeGossip.Output.Findings.Table do
     {:kept_apart, :warning, [:vague, :ending],
      "`global` cuts connections because of {pair}: " <>
        "one of them keeps restarting, two nodes have one of these names, or the pair can't " <>
-       "reach each other",
-     "Read the status of both, and check whether one of them crashes or runs twice. If one is " <>
-       "a console or a tool, start it with --hidden, or make all host names resolve, as by DNS"},
+       "reach each other", "#{check_pair()}. Then check that all host names resolve, as by DNS"},
     {:disconnected, :warning, [:ending],
      "this node keeps closing the connection, and `global` logged no reason",
      "Look for calls to Node.disconnect/1, for example in another libcluster strategy"},
