@@ -93,9 +93,11 @@ fn decode_lines(config: Config) -> Result<(), String> {
     Ok(())
 }
 
-/// The time at the beginning of a line, and the rest. Hex digits may come in groups, and a group of
-/// decimal digits alone looks like a time: it is none where more than one group follows, but for
-/// one of 13 digits, as every time of this century has.
+/// Splits a line into its clock, if it begins with one, and its hex digits.
+///
+/// Hex digits may come in groups, and a first group like `1234` looks like a clock. So a number only
+/// counts as the clock if one unbroken group follows, or if it has 13 digits, as today's time in
+/// milliseconds does.
 fn split_clock(line: &str) -> (Option<u64>, &str) {
     let Some((first, rest)) = line.split_once(' ') else { return (None, line) };
     let is_number = !first.is_empty() && first.bytes().all(|byte| byte.is_ascii_digit());

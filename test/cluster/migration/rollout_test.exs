@@ -198,7 +198,8 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
     hosts |> Enum.reduce([], &add(&2, &1, by_address(&1), children)) |> Enum.reverse()
   end
 
-  # Asks the tools after the first host, where old and new nodes differ most.
+  # Restarts the nodes one at a time with these children. After the first restart, one new node
+  # runs beside old ones, and the status, the doctor and the map may only show what is `predicted`.
   defp restart_all(beams, hosts, children, predicted \\ %{}) do
     Enum.reduce(hosts, beams, fn host, [oldest | others] ->
       Beam.stop(oldest)

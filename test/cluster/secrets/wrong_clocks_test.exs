@@ -107,7 +107,8 @@ defmodule NativeGossip.Cluster.Secrets.WrongClocksTest do
     Await.until("its burst is over", fn -> Lan.counters(beam) end, &(&1.sent >= 5))
   end
 
-  # Each of them hears five more heartbeats of each other, and refuses none of them.
+  # Waits until each node has accepted five more heartbeats for each of its peers. It must not
+  # have taken any heartbeat for a forgery or a recording.
   defp hear_on(beams) do
     before = Enum.map(beams, &Lan.counters/1)
 

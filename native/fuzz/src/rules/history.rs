@@ -268,7 +268,8 @@ impl History {
         );
         let deadline = self.engine.deadline();
         assert_eq!(deadline.is_some(), self.is_alive);
-        // 300 peers make the gaps of a short interval longer.
+        // The next heartbeat may be due later than the interval, because a large cluster stretches
+        // the gaps. With up to 300 peers here, that adds less than 5 s.
         let latest = self.time + self.interval + Duration::from_secs(5);
         assert!(deadline.is_none_or(|at| at <= latest), "silent for too long");
         assert!(self.in_flight.len() <= 300.max(ATTEMPTS_AT_ONCE));
