@@ -206,7 +206,7 @@ defmodule NativeGossip.FindingTest do
     for pair <- [[:a@h, :b@h], [:"a@a.lan", :"b@b.lan"]] do
       finding = Probe.finding(result(:kept_apart, pair: pair), %Setup{resolve?: true})
       assert finding.seen =~ "two nodes have one of these names"
-      assert finding.fix =~ "runs twice"
+      assert finding.fix =~ "run twice"
     end
   end
 

@@ -95,9 +95,9 @@ fn decode_lines(config: Config) -> Result<(), String> {
 
 /// Splits a line into its clock, if it begins with one, and its hex digits.
 ///
-/// Hex digits may come in groups, and a first group like `1234` looks like a clock. So a number only
-/// counts as the clock if one unbroken group follows, or if it has 13 digits, as today's time in
-/// milliseconds does.
+/// Hex digits may come in groups, and a first group like `1234` looks like a clock. So a number
+/// only counts as the clock if one unbroken group follows, or if it has 13 digits, as today's time
+/// in milliseconds does.
 fn split_clock(line: &str) -> (Option<u64>, &str) {
     let Some((first, rest)) = line.split_once(' ') else { return (None, line) };
     let is_number = !first.is_empty() && first.bytes().all(|byte| byte.is_ascii_digit());

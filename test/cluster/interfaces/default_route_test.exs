@@ -64,7 +64,7 @@ defmodule NativeGossip.Cluster.Interfaces.DefaultRouteTest do
       "address add #{host.address}/32 dev shim"
     ])
 
-    Lan.join(lone, [])
+    Lan.join(lone, multicast_if: "eth0")
     advice = ~r/\[alone\].*doesn't use shim: /
     Await.until("the status says so", fn -> "#{Lan.status(lone)}" end, &(&1 =~ advice))
   end

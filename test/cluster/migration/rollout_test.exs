@@ -199,7 +199,8 @@ defmodule NativeGossip.Cluster.Migration.RolloutTest do
   end
 
   # Restarts the nodes one at a time with these children. After the first restart, one new node
-  # runs beside old ones, and the status, the doctor and the map may only show what is `predicted`.
+  # runs beside old ones, and the status, the doctor and the map may only show the
+  # findings that the manual has `predicted`.
   defp restart_all(beams, hosts, children, predicted \\ %{}) do
     Enum.reduce(hosts, beams, fn host, [oldest | others] ->
       Beam.stop(oldest)
