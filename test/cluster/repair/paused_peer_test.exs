@@ -1,24 +1,23 @@
-for {situation, stops?} <- [Running: false, Stopping: true] do
-  defmodule Module.concat(NativeGossip.Cluster.Repair.PausedPeerTest, situation) do
-    @moduledoc "A node sends a frozen peer more than the OS takes, and disconnects."
+for stops <- [:nothing, :topology, :vm] do
+  defmodule Module.concat(NativeGossip.Cluster.Repair.PausedPeerTest, stops) do
+    @moduledoc """
+    A node sends a frozen peer more than the OS takes, and disconnects. Then it runs on, or its
+    topology or its VM stops.
+    """
     use NativeGossip.Test.LanCase
 
-    alias NativeGossip.Dev.{Await, Beam, Lan, Mesh, Namespace, OsProcess}
+    alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Namespace, OsProcess}
     alias NativeGossip.Test.{Global, Load}
 
-    @stops? stops?
+    @moduletag stops: stops
 
     test "the peer gets all messages after a pause that a dead host wouldn't get", context do
       # This flag must not shorten the wait of a VM that runs on.
-      flag = if @stops?, do: [], else: ~w(-shutdown_time 2000)
-      {here, one, peer} = start(context.network, ~w(-kernel net_ticktime 3600) ++ flag)
+      flag = if context.stops == :vm, do: [], else: ~w(-shutdown_time 2000)
+      {here, one, peer} = start(context.network, flag)
       inbox = Beam.call(peer, :erlang, :spawn, [Process, :sleep, [:infinity]])
       sent = fill_and_disconnect(one, peer, inbox)
-
-      if @stops? do
-        Process.unlink(one.peer)
-        OsProcess.terminate(one.os_pid)
-      end
+      stop(context.stops, one)
 
       await_silence(here, 16_000)
       OsProcess.signal(peer.os_pid, "CONT")
@@ -27,24 +26,31 @@ for {situation, stops?} <- [Running: false, Stopping: true] do
     end
 
     test "the data is dropped after the tick time", context do
-      {here, one, peer} = start(context.network, ~w(-kernel net_ticktime 3600))
+      {here, one, peer} = start(context.network, [])
       fill_and_disconnect(one, peer, {:nobody, peer.name})
       Beam.call(one, Application, :put_env, [:kernel, :net_ticktime, 12])
-
-      if @stops?,
-        do: Load.await_stop(one),
-        else: Await.until("it is dropped", fn -> sockets(here) end, &(&1 == ""))
+      stop(context.stops, one)
+      Await.until("it is dropped", fn -> sockets(here) end, &(&1 == ""))
     end
 
+    # The peer must get nothing else: a question of the repair of `global` could reset the
+    # connection, and a new one would replace it.
     defp start(network, args) do
       [here, _there] = hosts = Enum.map(1..2, &Lan.host(network, &1))
-
-      # Without the repair of `global`, the peer sends nothing that would reset the connection.
-      [one, peer] = beams = for host <- hosts, do: Lan.room(host, args: args)
-      Enum.each(beams, &Lan.child(&1, repair: [:sockets]))
-      Mesh.await(beams)
+      args = ~w(-kernel net_ticktime 3600) ++ args
+      [one, peer] = beams = for host <- hosts, do: Lan.beam(host, args: args)
+      Lan.child(one, repair: [:sockets], connect: {:erlang, :is_atom, []})
+      Global.connect(one, peer)
       Global.await_sync(beams)
       {here, one, peer}
+    end
+
+    defp stop(:nothing, _beam), do: :ok
+    defp stop(:topology, beam), do: :ok = Beam.call(beam, Inside, :stop_application, [])
+
+    defp stop(:vm, beam) do
+      Process.unlink(beam.peer)
+      OsProcess.terminate(beam.os_pid)
     end
 
     # Returns the number of messages.

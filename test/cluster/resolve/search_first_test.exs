@@ -87,6 +87,9 @@ defmodule NativeGossip.Cluster.Resolve.SearchFirstTest do
     answer = {:ok, {10, 77, 0, 2}, 9100, 6}
     assert run(one, "Selection.check(target, fn -> #{inspect(answer)} end)") == :ok
 
+    # Otherwise `Witness` would drop a cause whenever it misses the second step.
+    refute run(one, "Selection.found_nothing?(:app@room2)")
+
     ask = fn ->
       Beam.call(one, NativeGossip.Epmd, :address_please, [~c"app", ~c"room2", :inet])
     end
@@ -104,11 +107,22 @@ defmodule NativeGossip.Cluster.Resolve.SearchFirstTest do
   test "a search is repeated after a second, but only if global expects the peer", context do
     %{one: one, other: other} = context
     assert run(one, @count_searches) == {{:error, :noport}, 1}
+    assert run(one, "Selection.found_nothing?(:app@room2)")
 
     Global.connect(other, one)
     Global.await_sync([one, other])
     assert {microseconds, {{:error, :noport}, 2}} = :timer.tc(fn -> run(one, @count_searches) end)
     assert microseconds >= 1_000_000
+  end
+
+  test "answers that no second step takes don't fill the table", %{one: one} do
+    first_steps = """
+    search = fn -> {:ok, {10, 77, 0, 2}} end
+    for n <- 1..5_000, do: Selection.check(%{target | name: "app\#{n}"}, search)
+    :ets.info(Selection, :size)
+    """
+
+    assert run(one, first_steps) in 1..4_000
   end
 
   test "a carrier of the user's own gets no search in the first step", %{one: one} do

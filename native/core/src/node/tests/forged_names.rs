@@ -1,6 +1,6 @@
 //! A node without a secret gets made-up names for a year.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use super::*;
 use crate::model::budget::{NEW_NAME_INTERVAL, UNPROVEN_NAMES};
@@ -44,7 +44,15 @@ fn they_cost_a_limited_number_of_atoms_and_real_nodes_still_join() {
     );
     assert_matches!(host.receive(now, &from(9), "known@host"), Received::Peer(_));
 
-    // The newcomer dials this node.
+    // A newcomer that lists this node as its seed gets a heartbeat back, and so can dial it.
+    let source = (from(7).source.ip(), 50_000).into();
+    let call = RecvMeta { source, destination: Some(eth0().address), ..from(7) };
+    host.advance(now);
+    assert_eq!(host.receive(now, &call, "new@host"), refused);
+    let sent = host.run(now.time + Duration::from_secs(10));
+    assert!(sent.iter().any(|(_, call)| call.contains("10.0.0.7")), "{sent:?}");
+
+    let now = secs(YEAR + 86_410);
     host.node.report(now, &name("new@host"), Report::Watched);
     assert_matches!(host.receive(now, &from(7), "new@host"), Received::Peer(_));
     assert_eq!(host.receive(now, &from(66), "forged@host"), refused);

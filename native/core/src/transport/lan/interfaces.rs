@@ -25,7 +25,7 @@ struct Host<'a> {
     found: Vec<&'a ScannedAddress>,
     /// The interface to which the system routes the group, unless it is down.
     routed: Option<&'a ScannedAddress>,
-    /// The tunnel into which the user has routed the group, even if it is down.
+    /// The tunnel into which the user has routed the group, even if it can't be used.
     chosen_tunnel: Option<&'a ScannedAddress>,
     /// The address in this node's name.
     name_address: Option<IpAddr>,
@@ -137,16 +137,16 @@ impl<'a> Host<'a> {
         route: Option<Route>,
         name_address: Option<IpAddr>,
     ) -> Self {
+        let has_route = |found: &&ScannedAddress| {
+            route.is_some_and(|route| route.index == found.interface.index)
+        };
+        let is_chosen_tunnel = route.is_some_and(|route| route.is_chosen_tunnel);
+        let chosen_tunnel = found.iter().find(has_route).filter(|_| is_chosen_tunnel);
         let found: Vec<_> = found
             .iter()
             .filter(|found| found.interface.address.is_ipv4() == group.is_ipv4())
             .collect();
-        let has_route = |found: &&ScannedAddress| {
-            route.is_some_and(|route| route.index == found.interface.index)
-        };
         let routed = found.iter().copied().filter(has_route).find(|found| found.is_up);
-        let is_chosen_tunnel = route.is_some_and(|route| route.is_chosen_tunnel);
-        let chosen_tunnel = found.iter().copied().find(has_route).filter(|_| is_chosen_tunnel);
         Self { group, found, routed, chosen_tunnel, name_address }
     }
 
@@ -165,7 +165,7 @@ impl<'a> Host<'a> {
 
     fn by_route(&self, remembered: &[String]) -> Chosen {
         // A user routes the group into a tunnel to keep heartbeats inside it, so no other interface
-        // is added, and none stands in while the tunnel has no link.
+        // is added, and none stands in while the tunnel has no link, or no IPv4 address yet.
         if let Some(tunnel) = self.chosen_tunnel {
             return self.selected(&InterfaceSelector::Name(tunnel.interface.name.clone()));
         }

@@ -138,8 +138,11 @@ fn a_tunnel_that_only_has_the_route_to_the_group_is_the_only_interface() {
         host.lan.reconcile(secs(4), &mut host.network);
         assert_eq!(host.network.take_calls(), ["leave on utun4"]);
 
+        let without_ipv4 = [eth0(), interface("utun4", 9, [0xfe80, 0, 0, 0, 0, 0, 0, 1])];
+        assert_eq!(host.scan(6, &without_ipv4, default_route), [""; 0]);
+
         host.network.multicast_routed = None;
-        assert_eq!(host.scan(6, &found[..1], default_route), ["join on eth0"]);
+        assert_eq!(host.scan(8, &found[..1], default_route), ["join on eth0"]);
     }
 }
 
