@@ -9,7 +9,7 @@ defmodule NativeGossip.Diagnosis.Causes do
   # The table doesn't exist while the application is stopped. Writes are then ignored, and reads
   # return nil.
 
-  alias NativeGossip.Util.Clock
+  alias NativeGossip.Util.{Clock, SharedTable}
 
   # Any node that tries to connect can add a fact, so the table needs a limit.
   @max_facts 4_000
@@ -39,31 +39,23 @@ defmodule NativeGossip.Diagnosis.Causes do
   def new, do: :ets.new(__MODULE__, [:named_table, :public])
 
   @spec put(node | String.t(), kind, fact :: term) :: :ok
-  def put(node, kind, fact) do
-    if :ets.info(__MODULE__, :size) >= @max_facts, do: :ets.delete_all_objects(__MODULE__)
-    true = :ets.insert(__MODULE__, {{"#{node}", kind}, {fact, Clock.now()}})
-    :ok
-  rescue
-    ArgumentError -> :ok
-  end
+  def put(node, kind, fact),
+    do: SharedTable.put(__MODULE__, {"#{node}", kind}, {fact, Clock.now()}, @max_facts)
 
   @doc "Returns the fact, or nil if there is none or it is older than `max_age_ms`."
   @spec get(node | String.t(), kind, max_age_ms :: integer) :: term
   def get(node, kind, max_age_ms \\ @default_age_ms) do
-    {fact, at} = :ets.lookup_element(__MODULE__, {"#{node}", kind}, 2)
-    if Clock.now() - at <= max_age_ms, do: fact
-  rescue
-    ArgumentError -> nil
+    with {fact, at} <- SharedTable.get(__MODULE__, {"#{node}", kind}) do
+      if Clock.now() - at <= max_age_ms, do: fact
+    end
   end
 
   @doc "The nodes that have a fact of this kind, which is at most `max_age_ms` old."
   @spec nodes(kind, max_age_ms :: integer) :: [String.t()]
   def nodes(kind, max_age_ms) do
-    for [node] <- :ets.match(__MODULE__, {{:"$1", kind}, :_}),
+    for {{node, ^kind}, _fact} <- SharedTable.to_list(__MODULE__),
         get(node, kind, max_age_ms),
         do: node
-  rescue
-    ArgumentError -> []
   end
 
   @spec last_attempt(node | String.t(), max_age_ms :: integer) :: attempt

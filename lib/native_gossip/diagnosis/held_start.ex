@@ -10,6 +10,7 @@ defmodule NativeGossip.Diagnosis.HeldStart do
   alias NativeGossip.Finding
   alias NativeGossip.Output.Words
   alias NativeGossip.Topology.Setup
+  alias NativeGossip.Util.SharedTable
 
   @typedoc "The option `nodes` of `Await`."
   @type awaited :: non_neg_integer | [node]
@@ -21,17 +22,17 @@ defmodule NativeGossip.Diagnosis.HeldStart do
   @doc "Reports the caller's start as held up for as long as `wait` runs."
   @spec during(awaited, wait :: (... -> result)) :: result when result: term
   def during(awaited, wait) do
-    _ = with_table(&:ets.insert(&1, {self(), awaited}))
+    SharedTable.put(__MODULE__, self(), awaited)
     wait.()
   after
-    forget(self())
+    SharedTable.take(__MODULE__, self())
   end
 
   @spec findings(Setup.t()) :: [Finding.t()]
   def findings(setup) do
-    rows = with_table(&:ets.tab2list/1)
+    rows = SharedTable.to_list(__MODULE__)
     {waiting, killed} = Enum.split_with(rows, fn {pid, _awaited} -> Process.alive?(pid) end)
-    Enum.each(killed, fn {pid, _awaited} -> forget(pid) end)
+    Enum.each(killed, fn {pid, _awaited} -> SharedTable.take(__MODULE__, pid) end)
     for {_pid, awaited} <- waiting, do: finding(awaited, Node.list(), setup)
   end
 
@@ -68,12 +69,4 @@ defmodule NativeGossip.Diagnosis.HeldStart do
 
   defp describe(count, _connected) when is_integer(count), do: Words.count(count, "other node")
   defp describe(names, connected), do: Words.list(absent(names, connected), &Words.node_name/1)
-
-  defp forget(pid), do: with_table(&:ets.delete(&1, pid))
-
-  defp with_table(function) do
-    function.(__MODULE__)
-  rescue
-    ArgumentError -> []
-  end
 end

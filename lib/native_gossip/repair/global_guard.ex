@@ -17,7 +17,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   alias NativeGossip.Repair.{ExchangeWatcher, LeakedLock, NameExchange}
   alias NativeGossip.Topology.{Directory, Event, Reporter}
-  alias NativeGossip.Util.{Clock, Deadline}
+  alias NativeGossip.Util.{Clock, Deadline, SharedTable}
 
   # Guards on other nodes send to this name, whatever their version, so it must not change.
   @name NativeGossip.Topology.GlobalGuard
@@ -73,12 +73,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   @doc "The warnings that currently apply. This doesn't wait for the guard."
   @spec warnings() :: [Event.t()]
-  def warnings do
-    for {event} <- :ets.tab2list(__MODULE__), do: event
-  rescue
-    # The application isn't running.
-    ArgumentError -> []
-  end
+  def warnings, do: for({event} <- SharedTable.to_list(__MODULE__), do: event)
 
   @impl true
   def init([]) do

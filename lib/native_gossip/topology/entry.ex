@@ -8,12 +8,12 @@ defmodule NativeGossip.Topology.Entry do
   # | `{:process, role}` | each process, when it starts |
   # | `{:note, subject}` | a helper, for the status |
   #
-  # `Dialler` owns the contents of `dials`. Both tables are deleted when the strategy stops, so
-  # each access has to allow for a missing table.
+  # `Dialler` owns the contents of `dials`. Both tables are deleted when the strategy stops.
 
   alias Cluster.Strategy.State
   alias NativeGossip.{Native, Options}
   alias NativeGossip.Topology.Event
+  alias NativeGossip.Util.SharedTable
 
   @enforce_keys [
     :topology,
@@ -66,7 +66,7 @@ defmodule NativeGossip.Topology.Entry do
       dials: :ets.new(:native_gossip_dials, [:public])
     }
 
-    put(entry.table, :entry, entry)
+    SharedTable.put(entry.table, :entry, entry)
     entry
   end
 
@@ -117,30 +117,17 @@ defmodule NativeGossip.Topology.Entry do
 
   @doc "The entry that a table belongs to, or nil if its strategy has stopped."
   @spec of_table(:ets.table()) :: t | nil
-  def of_table(table), do: get(table, :entry)
+  def of_table(table), do: SharedTable.get(table, :entry)
 
   @spec put_process(t, role, pid) :: :ok
-  def put_process(entry, role, pid), do: put(entry.table, {:process, role}, pid)
+  def put_process(entry, role, pid), do: SharedTable.put(entry.table, {:process, role}, pid)
 
   @spec process(t, role) :: pid | nil
-  def process(entry, role), do: get(entry.table, {:process, role})
+  def process(entry, role), do: SharedTable.get(entry.table, {:process, role})
 
   @spec put_note(t, subject, list) :: :ok
-  def put_note(entry, subject, list), do: put(entry.table, {:note, subject}, list)
+  def put_note(entry, subject, list), do: SharedTable.put(entry.table, {:note, subject}, list)
 
   @spec note(t, subject) :: list
-  def note(entry, subject), do: get(entry.table, {:note, subject}) || []
-
-  defp put(table, key, value) do
-    true = :ets.insert(table, {key, value})
-    :ok
-  rescue
-    ArgumentError -> :ok
-  end
-
-  defp get(table, key) do
-    :ets.lookup_element(table, key, 2)
-  rescue
-    ArgumentError -> nil
-  end
+  def note(entry, subject), do: SharedTable.get(entry.table, {:note, subject}) || []
 end

@@ -14,17 +14,19 @@ defmodule NativeGossip.Resolve.RouteTest do
   end
 
   test "the address of the name comes before the proven ones of the carrier's family" do
-    assert Route.candidates(@vpn, @place, :inet) == [{@vpn, 9100}, {@lan, 9100}]
-    assert Route.candidates(@lan, @place, :inet) == [{@lan, 9100}]
-    assert Route.candidates(nil, @place, :inet6) == [{@ipv6, 9100}]
+    assert Route.candidates({:ok, @vpn}, @place, :inet) == [{@vpn, 9100}, {@lan, 9100}]
+    assert Route.candidates({:ok, @lan}, @place, :inet) == [{@lan, 9100}]
+    assert Route.candidates({:error, :nxdomain}, @place, :inet6) == [{@ipv6, 9100}]
   end
 
   test "a source that isn't proven is no candidate, and epmd stands in for a missing port" do
-    assert Route.candidates(@vpn, %{@place | addresses: [], port: 0}, :inet) == [{@vpn, :epmd}]
+    assert Route.candidates({:ok, @vpn}, %{@place | addresses: [], port: 0}, :inet) == [
+             {@vpn, :epmd}
+           ]
   end
 
   test "an address only loses its place if it accepted a dial that failed" do
-    candidates = Route.candidates(@vpn, @place, :inet)
+    candidates = Route.candidates({:ok, @vpn}, @place, :inet)
     failed = %{@place | unreachable: true}
 
     assert Route.demote(candidates, @vpn, failed) == Enum.reverse(candidates)

@@ -41,12 +41,6 @@ defmodule NativeGossip.Output.Findings.Caveats do
       ~S|(see "Changing a running cluster" in the manual)|
   end
 
-  @spec check_pair() :: String.t()
-  def check_pair do
-    "Read the status of both: one may crash, run twice, have another cookie, or be a console " <>
-      "or another cluster's node without --hidden"
-  end
-
   @spec overload() :: String.t()
   def overload, do: "If the nodes are short of CPU, give them more, or raise net_setuptime"
 

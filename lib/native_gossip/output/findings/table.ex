@@ -211,7 +211,10 @@ defmodule NativeGossip.Output.Findings.Table do
     {:kept_apart, :warning, [:vague, :ending],
      "`global` cuts connections because of {pair}: " <>
        "one of them keeps restarting, two nodes have one of these names, or the pair can't " <>
-       "reach each other", "#{check_pair()}. Then check that all host names resolve, as by DNS"},
+       "reach each other",
+     "Read the status of both: one may crash, run twice, have another cookie, or be a console " <>
+       "or another cluster's node without --hidden. Then check their addresses, the DNS, " <>
+       "/etc/hosts and any VPN"},
     {:disconnected, :warning, [:ending],
      "this node keeps closing the connection, and `global` logged no reason",
      "Look for calls to Node.disconnect/1, for example in another libcluster strategy"},
