@@ -39,10 +39,10 @@ defmodule NativeGossip.Test.Deployment do
     for file <- ["rel/vm.args.eex", "rel/remote.vm.args.eex"],
         do: File.write!("#{project}/#{file}", Manual.block(@deploying, file), [:append])
 
-    # All tests share one build, so `Release` runs the block's first command.
+    # All tests share one build, so `Release` stands in for the block up to `mix release`.
     _release = Release.make("#{project}/_build/prod/rel", "my_app", project)
     commands = Manual.block(@deploying, "for each deploy, in your project")
-    run!(project, String.replace(commands, ~r/.*mix release.*/, ""))
+    run!(project, String.replace(commands, ~r/.*mix release[^\n]*/s, ""))
     project
   end
 
