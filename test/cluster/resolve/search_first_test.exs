@@ -1,7 +1,7 @@
 defmodule NativeGossip.Cluster.Resolve.SearchFirstTest do
   @moduledoc """
-  Host 2 has moved, and host 1's line for it still leads to host 80. Host 1 has the greater name,
-  so its pending dial would shut out that of host 2. Unless a test says so, no strategy dials.
+  Host 2 has moved to another subnet, and host 1's line for it still leads to host 80. Host 1 has
+  the greater name, so its pending dial would shut out that of host 2. No strategy dials.
   """
   use NativeGossip.Test.LanCase
 
@@ -16,8 +16,10 @@ defmodule NativeGossip.Cluster.Resolve.SearchFirstTest do
 
   setup %{network: network, tmp_dir: folder} do
     file = Path.join(folder, "hosts")
-    File.write!(file, "10.77.0.80 room2\n")
-    [here, there, old] = for n <- [1, 2, 80], do: Lan.host(network, n)
+    File.write!(file, "10.78.0.80 room2\n")
+    here = Lan.host(network, 1, lans: [0, 1])
+    there = Lan.host(network, 2)
+    old = Lan.host(network, 80, lans: [1])
 
     # A dial that hangs outlasts this test.
     args = ~w(-kernel net_setuptime 120 inet_dist_listen_min 9100)
@@ -35,7 +37,7 @@ defmodule NativeGossip.Cluster.Resolve.SearchFirstTest do
 
   defp await_hanging_search(context) do
     waiting = fn -> Namespace.read(context.here.enter, ~w(ss -Htn state syn-sent)) end
-    Await.until("the search hangs", waiting, &(&1 =~ "10.77.0.80:9100"))
+    Await.until("the search hangs", waiting, &(&1 =~ "10.78.0.80:9100"))
   end
 
   # On older releases of OTP, the first step runs inside net_kernel, and doesn't search.
