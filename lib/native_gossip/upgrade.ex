@@ -21,6 +21,9 @@ defmodule NativeGossip.Upgrade do
   # another version, so this module can't ask it.
   @log "native_gossip.log"
 
+  # Outside embedded mode, the old code would otherwise load new modules while it stops.
+  @load_all "Enum.each(Application.spec(:native_gossip, :modules), &Code.ensure_loaded/1)"
+
   # In ms. Only a safeguard: a loop ends within milliseconds of its strategy.
   @loops_timeout 5_000
 
@@ -33,6 +36,7 @@ defmodule NativeGossip.Upgrade do
     # An error before the point of no return cancels the upgrade. One after it restarts the node.
     steps = [
       call(:check_topologies),
+      {:apply, {Code, :eval_string, [@load_all]}},
       :point_of_no_return,
       call(:stop_topologies),
       {:load_module, __MODULE__},

@@ -186,6 +186,7 @@ defmodule NativeGossip.LastReleaseTest do
       assert {:ok, _unpurged} = Beam.call(beam, :release_handler, function, arguments)
       assert "#{Beam.call(beam, :code, :which, [Status])}" =~ folder <> "/"
       assert Beam.call(beam, :telemetry, :list_handlers, [[:native_gossip]]) == []
+      assert for({:error, line} <- Beam.logs(beam), line =~ "undef,", do: line) == []
 
       restart_child(beam)
       cluster = [join(start(context, :new, "after_#{function}"), context) | cluster]
