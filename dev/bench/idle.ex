@@ -17,6 +17,9 @@ defmodule NativeGossip.Bench.Idle do
   @host "127.0.0.1"
   @arguments ~w(-kernel inet_dist_use_interface {127,0,0,1})
 
+  # Each strategy gets the heartbeats that it sends. The stock one can't read a signed one.
+  @forms %{ours: :signed, stock: :sealed}
+
   # The first heartbeats are more than a settled cluster sends, and code is loaded with them.
   @settle_ms 15_000
   @within_ms 60_000
@@ -39,7 +42,7 @@ defmodule NativeGossip.Bench.Idle do
     nodes = for way <- Settled.ways(), do: {way, FreePort.udp(), boot(epmd, "#{way}")}
     # All the time, so that no round begins with the start of a program.
     lasting = div(@settle_ms + 2 * @within_ms, 1_000) + @rounds * (seconds + 5)
-    senders = for {way, port, _} <- nodes, way != :none, do: send_heartbeats(port, peers, lasting)
+    senders = for {way, _, _} = node <- nodes, way != :none, do: send_to(node, peers, lasting)
     Enum.each(nodes, &join(&1, names))
     Process.sleep(@settle_ms)
     rounds = for _ <- 1..@rounds, do: round(nodes, seconds)
@@ -59,9 +62,9 @@ defmodule NativeGossip.Bench.Idle do
   end
 
   # As many as they send when they have met: each one every two and a half seconds.
-  defp send_heartbeats(port, peers, seconds) do
+  defp send_to({way, port, _beam}, peers, seconds) do
     rate = max(round(peers * 0.4), 1)
-    Sender.start(:signed, port, [peers, rate, 1, seconds])
+    Sender.start(@forms[way], port, [peers, rate, 1, seconds])
   end
 
   defp join({:none, _port, beam}, names),
