@@ -48,7 +48,7 @@ defmodule NativeGossip.Output.Findings.Table do
     {:scan, :warning, [], "can't look up this host's {step}: {text}",
      "If the node runs in a sandbox, allow netlink sockets"},
     {:interface_missing, :warning, [], "can't join {group} on {wanted}: {text}",
-     "Correct the option multicast_if, or check that the interface is up and has a link"},
+     "Correct the option multicast_if, or check that the interface has a link and an address"},
     {:no_interface, :warning, [:no_interface],
      "can't join {group}: no interface with an address of that family is up",
      "Bring an interface up. A container may need the host's network"},

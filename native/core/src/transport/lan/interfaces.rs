@@ -25,8 +25,8 @@ struct Host<'a> {
     found: Vec<&'a ScannedAddress>,
     /// The interface to which the system routes the group, unless it is down.
     routed: Option<&'a ScannedAddress>,
-    /// The tunnel into which the user has routed the group, even if it can't be used.
-    chosen_tunnel: Option<&'a ScannedAddress>,
+    /// The name of the tunnel into which the user has routed the group, even if it can't be used.
+    chosen_tunnel: Option<String>,
     /// The address in this node's name.
     name_address: Option<IpAddr>,
 }
@@ -140,8 +140,12 @@ impl<'a> Host<'a> {
         let has_route = |found: &&ScannedAddress| {
             route.is_some_and(|route| route.index == found.interface.index)
         };
-        let is_chosen_tunnel = route.is_some_and(|route| route.is_chosen_tunnel);
-        let chosen_tunnel = found.iter().find(has_route).filter(|_| is_chosen_tunnel);
+        let chosen_tunnel = route.filter(|route| route.is_chosen_tunnel).map(|route| {
+            match found.iter().find(has_route) {
+                Some(tunnel) => tunnel.interface.name.clone(),
+                None => format!("interface {}", route.index),
+            }
+        });
         let found: Vec<_> = found
             .iter()
             .filter(|found| found.interface.address.is_ipv4() == group.is_ipv4())
@@ -166,8 +170,8 @@ impl<'a> Host<'a> {
     fn by_route(&self, remembered: &[String]) -> Chosen {
         // A user routes the group into a tunnel to keep heartbeats inside it, so no other interface
         // is added, and none stands in while the tunnel has no link, or no IPv4 address yet.
-        if let Some(tunnel) = self.chosen_tunnel {
-            return self.selected(&InterfaceSelector::Name(tunnel.interface.name.clone()));
+        if let Some(tunnel) = &self.chosen_tunnel {
+            return self.selected(&InterfaceSelector::Name(tunnel.clone()));
         }
         let Some(routed) = self.routed else { return self.all() };
         // Likewise, a route to the loopback keeps discovery on this host.

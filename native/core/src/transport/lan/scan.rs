@@ -141,8 +141,9 @@ impl Route {
         addresses: &[ScannedAddress],
     ) -> Result<Option<Self>, SystemError> {
         let Some(index) = network.route(target)? else { return Ok(None) };
-        let is_tunnel =
-            addresses.iter().any(|found| found.interface.index == index && found.is_point_to_point);
+        // An interface without an address isn't listed. It may be a tunnel, so it counts as one.
+        let mut listed = addresses.iter().filter(|found| found.interface.index == index);
+        let is_tunnel = listed.all(|found| found.is_point_to_point);
         let ordinary = SocketAddrV4::new(ORDINARY, target.port());
         let is_chosen_tunnel = is_tunnel && network.route(ordinary)? != Some(index);
         Ok(Some(Self { index, is_chosen_tunnel }))

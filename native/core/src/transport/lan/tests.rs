@@ -141,8 +141,11 @@ fn a_tunnel_that_only_has_the_route_to_the_group_is_the_only_interface() {
         let without_ipv4 = [eth0(), interface("utun4", 9, [0xfe80, 0, 0, 0, 0, 0, 0, 1])];
         assert_eq!(host.scan(6, &without_ipv4, default_route), [""; 0]);
 
+        // Without any address, the scan doesn't list it.
+        assert_eq!(host.scan(8, &found[..1], default_route), [""; 0]);
+
         host.network.multicast_routed = None;
-        assert_eq!(host.scan(8, &found[..1], default_route), ["join on eth0"]);
+        assert_eq!(host.scan(10, &found[..1], default_route), ["join on eth0"]);
     }
 }
 
