@@ -49,7 +49,7 @@ defmodule NativeGossip.Docs.ReplacingPemTest do
     conf = Manual.block(@page, "rel/overlays/tls.conf")
     File.write!(file, String.replace(conf, "/opt/my_app", folder))
 
-    # Erlang greets each new peer. If that is late, it would dial again after a disconnect.
+    # `:rpc` sends each new peer a message. With auto-connect, a late one would undo a disconnect.
     args = ~w(-connect_all false -kernel dist_auto_connect never)
     args = args ++ ~w(-kernel inet_dist_use_interface {127,0,0,1})
     args = args ++ ["-proto_dist", "inet_tls", "-ssl_dist_optfile", file]
