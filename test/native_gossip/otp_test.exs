@@ -245,10 +245,10 @@ defmodule NativeGossip.OtpTest do
       :sys.suspend(:global_name_server)
       :gen_server.send_request(:global_name_server, {:set_lock, {:resource, self()}})
       :timer.apply_after(500, :sys, :resume, [:global_name_server])
-      NativeGossip.Otp.Global.locks(node(), node())
+      NativeGossip.Otp.Global.locked_resources(node(), node())
       """)
 
-    assert [%{resource: :resource}] = locks
+    assert locks == [:resource]
   end
 
   test "no question about global dials a node", context do

@@ -33,9 +33,6 @@ defmodule NativeGossip.Otp.Global do
   """
   @type hold :: %{locker: pid, monitor: reference}
 
-  @typedoc "Any lock of one process. As in a `hold`, `monitor` is new each time it is taken."
-  @type lock :: %{resource: term, pid: pid, monitor: reference}
-
   @server :global_name_server
 
   # `global` forgets a lost connection when a timer of this length runs out. So the time left on
@@ -209,20 +206,19 @@ defmodule NativeGossip.Otp.Global do
   end
 
   @doc """
-  The locks that processes of the node `holder` have on `node`. The table is only read after that
-  node's `global` has handled the requests in its mailbox. Otherwise a lock that is being taken on
-  all nodes would seem to be missing on a busy one.
+  The resources that processes of the node `holder` have locked on `node`. The table is only read
+  after that node's `global` has handled the requests in its mailbox. Otherwise a lock that is
+  just being taken would be overlooked on a busy node.
   """
-  @spec locks(node, holder :: node) :: [lock]
-  def locks(node, holder) do
+  @spec locked_resources(node, holder :: node) :: [term]
+  def locked_resources(node, holder) do
     or_else([], fn ->
       [@protocol, table] = ask(node, [protocol(), {:ets, :tab2list, [:global_locks]}])
 
       for {resource, _requester, holders} <- table,
-          {pid, monitor} <- holders,
-          node(pid) == holder do
-        %{resource: resource, pid: pid, monitor: monitor}
-      end
+          {pid, _monitor} <- holders,
+          node(pid) == holder,
+          do: resource
     end)
   end
 

@@ -16,8 +16,8 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   # peer is then only asked at every fifth look.
   @slow_looks 5
 
-  # The most repairs for one connection. Each repair is logged, and makes the two nodes lose the
-  # locks that they hold on each other. If this many don't help, more won't either.
+  # The most repairs for one connection. Each repair is logged, and makes the two nodes lack each
+  # other's names for a second. If this many don't help, more won't either.
   @max_repairs 3
 
   # `same` counts the looks in a row that saw the `stall`. `locked?` is true while the repair of

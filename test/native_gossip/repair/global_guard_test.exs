@@ -76,14 +76,14 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Repairs do
     assert owner(b, :singleton) == a.name
   end
 
-  test "a repair leaves one singleton, and keeps connections and default locks", %{epmd: epmd} do
+  test "a repair leaves one singleton, and keeps connections and others' locks", %{epmd: epmd} do
     [a, b, c] = beams = for name <- ~w(a b c), do: start(epmd, name)
     Enum.each([b, c], &connect(a, &1))
     await_sync(beams)
     before = connections(beams)
 
     :yes = register(b, :singleton)
-    lock(a, :resource)
+    lock(c, :resource)
     forget(a, b)
     assert register(a, :singleton) == :yes
 
@@ -96,9 +96,8 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Repairs do
     assert repairs(beams) == 1
     assert connections(beams) == before
 
-    take_lock = &Beam.call(b, :global, :set_lock, [{:resource, :another}, &1, 0])
-    refute take_lock.([a.name, b.name, c.name])
-    assert take_lock.([b.name])
+    for beam <- beams,
+        do: refute(Beam.call(beam, :global, :set_lock, [{:resource, :another}, [beam.name], 0]))
   end
 
   test "the node that forgot needn't have this library", %{epmd: epmd} do
@@ -317,7 +316,7 @@ defmodule NativeGossip.Repair.GlobalGuardTest.HeldLock do
       lock(holder, :resource, [other.name])
       guard(a)
       log = fn -> Enum.join(Lan.lines(a, :warning), "\n") end
-      assert Await.until("it warns", log, &(&1 != "")) =~ ~r/^\[global_stuck\].*releases a lock/
+      assert Await.until("it warns", log, &(&1 != "")) =~ ~r/^\[global_stuck\].*permanent lock/
       assert :global_stuck in Lan.warnings(a)
       refute Beam.call(other, :global, :set_lock, [{:resource, :another}, [other.name], 0])
 
@@ -328,7 +327,7 @@ defmodule NativeGossip.Repair.GlobalGuardTest.HeldLock do
   end
 end
 
-defmodule NativeGossip.Repair.GlobalGuardTest.Majority do
+defmodule NativeGossip.Repair.GlobalGuardTest.WhichLocks do
   use NativeGossip.Repair.GlobalGuardTest.Case, async: true
 
   alias NativeGossip.Repair.NameExchange
@@ -350,8 +349,8 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Majority do
 
   for {holder, places, result} <- [
         {:a, [:a, :b], :locked},
-        {:b, [:a, :b], :locked},
-        {:b, [:a, :b, :c], :restarted},
+        {:a, [:a, :b, :c], :locked},
+        {:b, [:a, :b, :c], :locked},
         {:a, [:a, :c], :restarted},
         {:c, [:a, :b], :restarted}
       ] do
