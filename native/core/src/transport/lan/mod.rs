@@ -311,7 +311,7 @@ impl Lan {
         self.memberships()
             .iter()
             .filter(|membership| context.misses_peer || !membership.hears_others(now, overdue))
-            .filter_map(|membership| self.scan.broadcast_for(membership.interface().address))
+            .filter_map(|membership| self.scan.broadcast_on(membership.interface()))
             .collect()
     }
 
@@ -330,7 +330,7 @@ impl Lan {
     ) -> Vec<MembershipStatus> {
         let Group::Multicast(multicast) = &self.group else { return Vec::new() };
         multicast.status(now, |interface| {
-            self.scan.broadcast_for(interface.address).filter(|address| falls_back_to(*address))
+            self.scan.broadcast_on(interface).filter(|address| falls_back_to(*address))
         })
     }
 

@@ -104,14 +104,23 @@ impl Scan {
 
     /// The smallest of this host's subnets that contains the address.
     fn subnet(&self, address: IpAddr) -> Option<Subnet> {
-        let IpAddr::V4(address) = address else { return None };
-        let subnets = self.addresses.iter().filter_map(Subnet::of);
-        subnets.filter(|subnet| subnet.contains(address)).min()
+        self.subnets_with(address).min()
+    }
+
+    fn subnets_with(&self, address: IpAddr) -> impl Iterator<Item = Subnet> {
+        self.addresses.iter().filter_map(Subnet::of).filter(move |subnet| subnet.contains(address))
     }
 
     /// The broadcast address that reaches this address, if this host is in its subnet.
     pub(crate) fn broadcast_for(&self, address: IpAddr) -> Option<IpAddr> {
         self.subnet(address).map(|subnet| subnet.broadcast.into())
+    }
+
+    /// The broadcast address of this interface's own subnet, if it has one. A tunnel has none,
+    /// although its address may lie in the subnet of another interface.
+    pub(super) fn broadcast_on(&self, interface: &InterfaceAddress) -> Option<IpAddr> {
+        let own = self.subnets_with(interface.address).filter(|it| it.index == interface.index);
+        own.min().map(|subnet| subnet.broadcast.into())
     }
 
     /// The addresses that a heartbeat lists: `source`, then the others of its interface.
@@ -163,7 +172,8 @@ impl Subnet {
         Some(Self { host_mask, index: found.interface.index, broadcast })
     }
 
-    fn contains(self, address: Ipv4Addr) -> bool {
+    fn contains(self, address: IpAddr) -> bool {
+        let IpAddr::V4(address) = address else { return false };
         address.to_bits() | self.host_mask == self.broadcast.to_bits()
     }
 }

@@ -2,7 +2,7 @@ use super::*;
 use crate::{
     alerts::Alerts,
     model::fake::{FakeNetwork, GROUP, PORT, interface, limit, meta},
-    model::{InterfaceSelection, InterfaceSelector},
+    model::{InterfaceSelection, InterfaceSelector, Silence},
 };
 
 /// The `Lan` under test, with a fake network and the alerts that filter its events.
@@ -146,6 +146,22 @@ fn a_tunnel_that_only_has_the_route_to_the_group_is_the_only_interface() {
 
         host.network.multicast_routed = None;
         assert_eq!(host.scan(10, &found[..1], default_route), ["join on eth0"]);
+    }
+}
+
+#[test]
+fn the_fallback_only_uses_a_subnet_of_the_chosen_interface() {
+    let lan = IpAddr::from([10, 0, 0, 255]);
+    let found = [eth0(), interface("utun4", 9, [10, 0, 0, 200])];
+    for (wanted, expected) in [("eth0", Some(lan)), ("utun4", None)] {
+        let selector = InterfaceSelector::Name(wanted.into());
+        let mut host = Host::new(InterfaceSelection::Listed(vec![selector]));
+        host.scan(0, &found, Some(&eth0()));
+        let silence = Silence { overdue: Duration::ZERO, silent: Duration::ZERO };
+        let context =
+            SendContext { silence, misses_peer: true, is_goodbye: false, has_stock_copy: false };
+        assert_eq!(host.lan.fallbacks(secs(1), context), Vec::from_iter(expected), "{wanted}");
+        assert_eq!(host.lan.status(secs(1), |_| true)[0].broadcast, expected, "{wanted}");
     }
 }
 
