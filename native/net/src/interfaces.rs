@@ -6,7 +6,9 @@ use std::{
 };
 
 use if_addrs::{IfAddr, IfOperStatus, Ifv4Addr, Ifv6Addr};
-use native_gossip_core::{InterfaceAddress, ScannedAddress};
+use native_gossip_core::{InterfaceAddress, RouteLookup, ScannedAddress};
+
+use crate::sys;
 
 /// All addresses of all interfaces.
 pub(crate) fn list() -> io::Result<Vec<ScannedAddress>> {
@@ -40,15 +42,16 @@ fn is_tunnel(is_point_to_point: bool, has_hardware_address: bool, is_windows: bo
     is_point_to_point || is_windows && !has_hardware_address
 }
 
-/// The address from which the system would send to this one, `None` if there is no route.
-pub(crate) fn source_for(target: SocketAddr) -> io::Result<Option<IpAddr>> {
+/// The address from which the system would send to this one. The inner error says why it wouldn't
+/// send, and the outer one that it couldn't be asked.
+pub(crate) fn source_for(target: SocketAddr) -> io::Result<io::Result<IpAddr>> {
     let any: IpAddr =
         if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0))?;
     let _ = socket.set_broadcast(true);
     // Connecting a UDP socket looks up the route without sending anything.
     let source = socket.connect(target).and_then(|()| socket.local_addr());
-    Ok(source.ok().map(|source| source.ip()))
+    Ok(source.map(|source| source.ip()))
 }
 
 /// Adds a zone (an interface index) to an IPv6 group, because a socket can only be bound to a
@@ -69,10 +72,17 @@ pub(crate) fn with_zone(mut group: SocketAddr) -> SocketAddr {
 
 /// Guesses the interface to which `target` is routed, by finding the one that has the route's
 /// source address. The loopback may have that address as well, so the last match is used.
-pub(crate) fn route_by_source(target: SocketAddr) -> io::Result<Option<u32>> {
-    let source = source_for(target)?;
-    let owner = list()?.into_iter().rfind(|found| Some(found.interface.address) == source);
-    Ok(owner.map(|found| found.interface.index))
+pub(crate) fn route_by_source(target: SocketAddr) -> io::Result<RouteLookup> {
+    let source = match source_for(target)? {
+        Ok(source) => source,
+        Err(error) if sys::is_refusing_route(&error) => return Ok(RouteLookup::Refused),
+        Err(_) => return Ok(RouteLookup::NoRoute),
+    };
+    let owner = list()?.into_iter().map(|found| found.interface).rfind(|it| it.address == source);
+    Ok(match owner {
+        Some(InterfaceAddress { index, name, .. }) => RouteLookup::Interface { index, name },
+        None => RouteLookup::NoRoute,
+    })
 }
 
 #[cfg(test)]

@@ -8,7 +8,8 @@ use std::{
 
 use mio::net::UdpSocket;
 use native_gossip_core::{
-    InterfaceAddress, InterfaceNews, JoinError, Network, NetworkConfig, ScannedAddress, Sent,
+    InterfaceAddress, InterfaceNews, JoinError, Network, NetworkConfig, RouteLookup,
+    ScannedAddress, Sent,
     event::{SocketStep, SystemError},
 };
 
@@ -145,14 +146,18 @@ impl Network for SystemNetwork {
     }
 
     fn source_for(&mut self, target: SocketAddr) -> Option<IpAddr> {
-        interfaces::source_for(target).ok()?
+        interfaces::source_for(target).ok()?.ok()
     }
 
-    fn route(&mut self, target: SocketAddrV4) -> Result<Option<u32>, SystemError> {
+    fn route(&mut self, target: SocketAddrV4) -> Result<RouteLookup, SystemError> {
         match sys::route(*target.ip()) {
-            Some(index) => Ok(Some(index)),
+            Some(route) => Ok(route),
             None => interfaces::route_by_source(target.into()).map_err(system_error),
         }
+    }
+
+    fn has_automatic_group_routes(&self) -> bool {
+        cfg!(windows)
     }
 
     fn join(&mut self, group: IpAddr, interface: &InterfaceAddress) -> Result<(), JoinError> {

@@ -14,6 +14,7 @@ defmodule NativeGossip.Output.Findings.Table do
   # | `:foreign` | is about packets that may come from another cluster | its event waits while the node starts, and the doctor may only note it |
   # | `:unreadable` | is one of those, whose sender has another secret or another strategy | it is an info if the node has peers |
   # | `:own_multicast` | says that this host's multicast fails | `alone` names the interface, and seeds or the fallback excuse it |
+  # | `:route` | says that this host's route to the group stops its multicast | seeds excuse it |
   # | `:no_interface` | says that this host has no interface for the group | its advice considers the other IP family |
   # | `:deaf` | says that heartbeats don't arrive | a duplicate of the topology that hears them gives the status instead |
   # | `:lone` | says that no heartbeats arrive at all | it is one likely cause with those about seeds, and a doctor that answers doesn't report it |
@@ -49,6 +50,15 @@ defmodule NativeGossip.Output.Findings.Table do
      "If the node runs in a sandbox, allow netlink sockets"},
     {:interface_missing, :warning, [], "can't join {group} on {wanted}: {text}",
      "Correct the option multicast_if, or check that the interface has a link and an address"},
+    {:route_refused, :warning, [:optional, :route],
+     "can't join {group}: this host's route to it is unreachable, prohibit or blackhole",
+     "If that route only stands in for a VPN, check the VPN. " <>
+       "Otherwise remove it, or name the cluster's interface in the option multicast_if"},
+    {:route_unusable, :warning, [:optional, :route],
+     "this host's route to {group} keeps heartbeats on {interface}, which is down or doesn't " <>
+       "carry them",
+     "Check that interface or its VPN. " <>
+       "If the cluster is on another one, name that in the option multicast_if"},
     {:no_interface, :warning, [:no_interface],
      "can't join {group}: no interface with an address of that family is up",
      "Bring an interface up. A container may need the host's network"},

@@ -22,6 +22,8 @@ fn faults() -> Vec<Fault> {
         Fault::Socket { step, address: target(), error: error.clone() },
         Fault::Scan { step: ScanStep::Route, error: error.clone() },
         Fault::InterfaceMissing { group, wanted, reason },
+        Fault::RouteRefused { group },
+        Fault::RouteUnusable { group, interface: interface.clone() },
         Fault::NoInterface { group },
         Fault::LoopbackOnly { group },
         Fault::Join { group, interface: interface.clone(), error: error.clone() },

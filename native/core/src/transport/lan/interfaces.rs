@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use super::scan::Route;
+use super::route::Route;
 use crate::model::{
     Fault, InterfaceAddress, InterfaceSelection, InterfaceSelector, MissingReason, Network,
     ScannedAddress,
@@ -17,16 +17,15 @@ const REMEMBERED: usize = 8;
 pub(super) struct Chosen {
     pub(super) interfaces: Vec<InterfaceAddress>,
     pub(super) missing: Vec<Fault>,
+    /// The index of the interface that a [`Route::Confined`] has chosen.
+    pub(super) confined_to: Option<u32>,
 }
 
 /// The addresses of this host that belong to the group's family.
 struct Host<'a> {
     group: IpAddr,
     found: Vec<&'a ScannedAddress>,
-    /// The interface to which the system routes the group, unless it is down.
-    routed: Option<&'a ScannedAddress>,
-    /// The name of the tunnel into which the user has routed the group, even if it can't be used.
-    chosen_tunnel: Option<String>,
+    route: &'a Route,
     /// The address in this node's name.
     name_address: Option<IpAddr>,
 }
@@ -42,12 +41,12 @@ pub(super) fn choose(
     wanted: &InterfaceSelection,
     group: IpAddr,
     found: &[ScannedAddress],
-    route: Option<Route>,
+    route: &Route,
     name_address: Option<IpAddr>,
     remembered: &mut Vec<String>,
 ) -> Chosen {
     let host = Host::new(group, found, route, name_address);
-    if let Some(routed) = host.routed {
+    if let Some(routed) = host.routed() {
         remember(remembered, device(&routed.interface.name));
     }
     match wanted {
@@ -112,11 +111,11 @@ pub(super) fn any_interface(group: IpAddr) -> InterfaceAddress {
 
 impl Chosen {
     fn only(interface: InterfaceAddress) -> Self {
-        Self { interfaces: vec![interface], missing: Vec::new() }
+        Self { interfaces: vec![interface], ..Self::default() }
     }
 
     fn none(fault: Fault) -> Self {
-        Self { interfaces: Vec::new(), missing: vec![fault] }
+        Self { missing: vec![fault], ..Self::default() }
     }
 
     /// Adds the interfaces that aren't chosen yet, and all faults.
@@ -127,6 +126,7 @@ impl Chosen {
             }
         }
         self.missing.extend(other.missing);
+        self.confined_to = self.confined_to.or(other.confined_to);
     }
 }
 
@@ -134,24 +134,14 @@ impl<'a> Host<'a> {
     fn new(
         group: IpAddr,
         found: &'a [ScannedAddress],
-        route: Option<Route>,
+        route: &'a Route,
         name_address: Option<IpAddr>,
     ) -> Self {
-        let has_route = |found: &&ScannedAddress| {
-            route.is_some_and(|route| route.index == found.interface.index)
-        };
-        let chosen_tunnel = route.filter(|route| route.is_chosen_tunnel).map(|route| {
-            match found.iter().find(has_route) {
-                Some(tunnel) => tunnel.interface.name.clone(),
-                None => format!("interface {}", route.index),
-            }
-        });
-        let found: Vec<_> = found
+        let found = found
             .iter()
             .filter(|found| found.interface.address.is_ipv4() == group.is_ipv4())
             .collect();
-        let routed = found.iter().copied().filter(has_route).find(|found| found.is_up);
-        Self { group, found, routed, chosen_tunnel, name_address }
+        Self { group, found, route, name_address }
     }
 
     fn listed(&self, selectors: &[InterfaceSelector], remembered: &[String]) -> Chosen {
@@ -168,13 +158,34 @@ impl<'a> Host<'a> {
     }
 
     fn by_route(&self, remembered: &[String]) -> Chosen {
-        // A user routes the group into a tunnel to keep heartbeats inside it, so no other interface
-        // is added, and none stands in while the tunnel has no link, or no IPv4 address yet.
-        if let Some(tunnel) = &self.chosen_tunnel {
-            return self.selected(&InterfaceSelector::Name(tunnel.clone()));
+        match self.route {
+            Route::Refused => Chosen::none(Fault::RouteRefused { group: self.group }),
+            Route::Confined { index, name } => self.confined(*index, name),
+            Route::Open { .. } | Route::Absent => self.unconfined(remembered),
         }
-        let Some(routed) = self.routed else { return self.all() };
-        // Likewise, a route to the loopback keeps discovery on this host.
+    }
+
+    /// Chooses only this interface. No other one stands in while it has no link. Without an
+    /// address, it is joined by its index.
+    fn confined(&self, index: u32, name: &str) -> Chosen {
+        let group = self.group;
+        let own = self.entries_of(index).map(|found| &found.interface);
+        let interface = one_address_each(own).pop().unwrap_or_else(|| InterfaceAddress {
+            name: name.into(),
+            index,
+            ..any_interface(group)
+        });
+        if self.entries_of(index).all(|found| found.is_up) {
+            Chosen { confined_to: Some(index), ..Chosen::only(interface) }
+        } else {
+            Chosen::none(Fault::RouteUnusable { group, interface })
+        }
+    }
+
+    fn unconfined(&self, remembered: &[String]) -> Chosen {
+        let Some(routed) = self.routed() else { return self.all() };
+        // A user routes the group to the loopback to keep discovery on this host, so no other
+        // interface is added.
         if self.is_loopback(&routed.interface) {
             return Chosen::only(routed.interface.clone());
         }
@@ -201,9 +212,9 @@ impl<'a> Host<'a> {
             interfaces.sort_by_key(|interface| {
                 (!self.is_routed(interface), !self.has_name_address(interface))
             });
-            Chosen { interfaces, missing: Vec::new() }
+            Chosen { interfaces, ..Chosen::default() }
         } else if !loopback.is_empty() && group.is_ipv4() {
-            Chosen { interfaces: loopback, missing: vec![Fault::LoopbackOnly { group }] }
+            Chosen { interfaces: loopback, ..Chosen::none(Fault::LoopbackOnly { group }) }
         } else {
             Chosen::none(Fault::NoInterface { group })
         }
@@ -234,8 +245,13 @@ impl<'a> Host<'a> {
         })
     }
 
+    /// The interface to which the system routes the group, unless it is down or has no address.
+    fn routed(&self) -> Option<&ScannedAddress> {
+        self.entries_of(self.route.index()?).find(|found| found.is_up)
+    }
+
     fn is_routed(&self, interface: &InterfaceAddress) -> bool {
-        self.routed.is_some_and(|routed| routed.interface.index == interface.index)
+        self.route.index() == Some(interface.index)
     }
 
     fn is_loopback(&self, interface: &InterfaceAddress) -> bool {
@@ -247,10 +263,11 @@ impl<'a> Host<'a> {
     }
 
     fn addresses_of(&self, index: u32) -> impl Iterator<Item = IpAddr> {
-        self.found
-            .iter()
-            .filter(move |found| found.interface.index == index)
-            .map(|found| found.interface.address)
+        self.entries_of(index).map(|found| found.interface.address)
+    }
+
+    fn entries_of(&self, index: u32) -> impl Iterator<Item = &ScannedAddress> {
+        self.found.iter().copied().filter(move |found| found.interface.index == index)
     }
 }
 

@@ -9,6 +9,7 @@ mod interfaces;
 mod membership;
 mod moves;
 mod multicast;
+mod route;
 mod scan;
 
 use std::{
@@ -156,7 +157,7 @@ impl Lan {
             Err(fault) => multicast.guess(fault, &self.scan, network),
         };
         multicast.keep_only(chosen, network, &mut self.outbox);
-        multicast.join_all(now, self.scan.routed(), network, &mut self.outbox);
+        multicast.join_all(now, self.scan.route().index(), network, &mut self.outbox);
     }
 
     fn follow_moves(&mut self, now: Time) {

@@ -36,6 +36,9 @@ pub(super) struct Multicast {
     remembered: Vec<String>,
     /// Why the last scan failed, or the interfaces that it didn't find.
     missing: Vec<Fault>,
+    /// The index of the interface to which a route of the user's confines the group, if that route
+    /// has chosen it.
+    confined_to: Option<u32>,
     /// When packets were last dropped unread.
     overrun_at: Time,
 }
@@ -51,6 +54,7 @@ impl Multicast {
             memberships: Vec::new(),
             remembered: Vec::new(),
             missing: Vec::new(),
+            confined_to: None,
             overrun_at: Time::ZERO,
         }
     }
@@ -76,6 +80,7 @@ impl Multicast {
             &mut self.remembered,
         );
         self.missing = chosen.missing;
+        self.confined_to = chosen.confined_to;
         chosen.interfaces
     }
 
@@ -234,6 +239,7 @@ impl Multicast {
         if self.is_lenient && has_a_way {
             return faults;
         }
+        faults.extend(self.route_fault());
         for membership in &self.memberships {
             faults.extend(membership.faults(self.target));
         }
@@ -258,6 +264,15 @@ impl Multicast {
             MembershipStatus { faults, broadcast, ..membership.status(now) }
         });
         chosen.chain(self.missing.iter().filter_map(missing_status)).collect()
+    }
+
+    /// Names the route as the reason why the node only has an interface that doesn't work.
+    fn route_fault(&self) -> Option<Fault> {
+        let index = self.confined_to?;
+        let broken =
+            self.memberships.iter().find(|it| it.interface().index == index && !it.works());
+        let interface = broken?.interface().clone();
+        Some(Fault::RouteUnusable { group: self.target.ip(), interface })
     }
 
     /// One fault for all interfaces that aren't joined because the system allows no more
@@ -295,11 +310,14 @@ fn evict_and_join(
 }
 
 fn missing_status(fault: &Fault) -> Option<MembershipStatus> {
-    let Fault::InterfaceMissing { wanted, .. } = fault else { return None };
-    let mut status = MembershipStatus { faults: vec![fault.clone()], ..Default::default() };
-    match wanted {
-        InterfaceSelector::Name(name) => status.name = Some(name.clone()),
-        InterfaceSelector::Address(address) => status.address = Some(*address),
-    }
-    Some(status)
+    let (name, address) = match fault {
+        Fault::InterfaceMissing { wanted: InterfaceSelector::Name(name), .. } => (Some(name), None),
+        Fault::InterfaceMissing { wanted: InterfaceSelector::Address(address), .. } => {
+            (None, Some(*address))
+        }
+        Fault::RouteUnusable { interface, .. } => (Some(&interface.name), Some(interface.address)),
+        _ => return None,
+    };
+    let faults = vec![fault.clone()];
+    Some(MembershipStatus { name: name.cloned(), address, faults, ..Default::default() })
 }

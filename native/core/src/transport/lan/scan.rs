@@ -2,26 +2,13 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
-use crate::model::{Fault, InterfaceAddress, Network, ScanStep, ScannedAddress, SystemError};
-
-/// Stands for any address on the Internet. It is reserved for documentation, so it has no route of
-/// its own. Looking up a route sends nothing.
-const ORDINARY: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 1);
+use super::route::Route;
+use crate::model::{Fault, InterfaceAddress, Network, ScanStep, ScannedAddress};
 
 #[derive(Default)]
 pub(crate) struct Scan {
     addresses: Vec<ScannedAddress>,
-    route: Option<Route>,
-}
-
-/// Where the system routes our heartbeats.
-#[derive(Clone, Copy)]
-pub(super) struct Route {
-    /// The index of the interface.
-    pub(super) index: u32,
-    /// Whether that is a point-to-point tunnel which ordinary addresses don't take. So the user has
-    /// routed the group there, and not a VPN that takes all routes.
-    pub(super) is_chosen_tunnel: bool,
+    route: Route,
 }
 
 /// An IPv4 subnet that this host is in. `host_mask` is the first field, so that subnets are ordered
@@ -48,7 +35,7 @@ impl Scan {
             Some(target) => {
                 Route::look_up(network, target, &addresses).map_err(fault(ScanStep::Route))?
             }
-            None => None,
+            None => Route::Absent,
         };
         *self = Self { addresses, route };
         Ok(())
@@ -58,16 +45,12 @@ impl Scan {
         &self.addresses
     }
 
-    pub(super) fn route(&self) -> Option<Route> {
-        self.route
-    }
-
-    pub(super) fn routed(&self) -> Option<u32> {
-        self.route.map(|route| route.index)
+    pub(super) fn route(&self) -> &Route {
+        &self.route
     }
 
     pub(super) fn routed_interface(&self) -> Option<&InterfaceAddress> {
-        self.interface(self.routed())
+        self.interface(self.route.index())
     }
 
     pub(crate) fn has_address(&self, address: IpAddr) -> bool {
@@ -82,7 +65,11 @@ impl Scan {
     }
 
     pub(crate) fn interface_name(&self, index: Option<u32>) -> Option<String> {
-        self.interface(index).map(|found| found.name.clone())
+        match &self.route {
+            // That interface may have no address, and the list then lacks it.
+            Route::Confined { index: routed, name } if index == Some(*routed) => Some(name.clone()),
+            _ => self.interface(index).map(|found| found.name.clone()),
+        }
     }
 
     /// Guesses the interface by which a packet from this address came: the only one that has the
@@ -140,22 +127,6 @@ impl Scan {
 
     fn all(&self) -> impl Iterator<Item = &InterfaceAddress> {
         self.addresses.iter().map(|found| &found.interface)
-    }
-}
-
-impl Route {
-    fn look_up(
-        network: &mut impl Network,
-        target: SocketAddrV4,
-        addresses: &[ScannedAddress],
-    ) -> Result<Option<Self>, SystemError> {
-        let Some(index) = network.route(target)? else { return Ok(None) };
-        // An interface without an address isn't listed. It may be a tunnel, so it counts as one.
-        let mut listed = addresses.iter().filter(|found| found.interface.index == index);
-        let is_tunnel = listed.all(|found| found.is_point_to_point);
-        let ordinary = SocketAddrV4::new(ORDINARY, target.port());
-        let is_chosen_tunnel = is_tunnel && network.route(ordinary)? != Some(index);
-        Ok(Some(Self { index, is_chosen_tunnel }))
     }
 }
 

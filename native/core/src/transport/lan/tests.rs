@@ -1,7 +1,7 @@
 use super::*;
 use crate::{
     alerts::Alerts,
-    model::fake::{FakeNetwork, GROUP, PORT, interface, limit, meta},
+    model::fake::{FakeNetwork, GROUP, PORT, interface, limit, meta, through},
     model::{InterfaceSelection, InterfaceSelector, Silence},
 };
 
@@ -94,7 +94,7 @@ fn a_node_on_the_loopback_looks_up_no_route() {
         let selector = InterfaceSelector::Name(wanted.into());
         let mut host = Host::new(InterfaceSelection::Listed(vec![selector]));
         host.scan(0, &[lo0.clone(), eth0()], Some(&eth0()));
-        assert_eq!(host.lan.scan().routed().is_some(), looks_up, "{wanted}");
+        assert_eq!(host.lan.scan().route().index().is_some(), looks_up, "{wanted}");
     }
 }
 
@@ -130,7 +130,7 @@ fn a_tunnel_that_only_has_the_route_to_the_group_is_the_only_interface() {
         let mut host = Host::new(InterfaceSelection::Routed);
         host.lan.set_name_address(secs(0), Some(eth0().address));
         assert_eq!(host.scan(0, &found[..1], default_route), ["join on eth0"]);
-        host.network.multicast_routed = Some(9);
+        host.network.multicast_route = Some(through(9));
         assert_eq!(host.scan(2, &found, default_route), ["leave on eth0", "join on utun4"]);
 
         // The tunnel loses its link, and keeps the route.
@@ -138,14 +138,39 @@ fn a_tunnel_that_only_has_the_route_to_the_group_is_the_only_interface() {
         host.lan.reconcile(secs(4), &mut host.network);
         assert_eq!(host.network.take_calls(), ["leave on utun4"]);
 
-        let without_ipv4 = [eth0(), interface("utun4", 9, [0xfe80, 0, 0, 0, 0, 0, 0, 1])];
-        assert_eq!(host.scan(6, &without_ipv4, default_route), [""; 0]);
+        // Without any address, the scan doesn't list it, and only the route knows its name.
+        assert_eq!(host.scan(6, &found[..1], default_route), ["join on if9"]);
+        assert_eq!(host.lan.scan().interface_name(Some(9)).as_deref(), Some("if9"));
 
-        // Without any address, the scan doesn't list it.
-        assert_eq!(host.scan(8, &found[..1], default_route), [""; 0]);
+        host.network.multicast_route = None;
+        assert_eq!(host.scan(8, &found[..1], default_route), ["leave on if9", "join on eth0"]);
+    }
+}
 
-        host.network.multicast_routed = None;
-        assert_eq!(host.scan(10, &found[..1], default_route), ["join on eth0"]);
+#[test]
+fn the_route_is_blamed_if_it_has_chosen_a_tunnel_that_is_down_or_sends_nothing() {
+    let tunnel = interface("utun4", 9, [10, 8, 0, 6]);
+    let fault = Fault::RouteUnusable { group: GROUP, interface: tunnel.clone() };
+    let listed = |selector| InterfaceSelection::Listed(vec![selector]);
+    for (wanted, expected) in [
+        (InterfaceSelection::Routed, true),
+        (listed(InterfaceSelector::Address([0, 0, 0, 0].into())), true),
+        (listed(InterfaceSelector::Name("utun4".into())), false),
+    ] {
+        let mut host = Host::new(wanted);
+        let is_blamed = |host: &Host| host.lan.faults(Fallback::Ignored).contains(&fault);
+        host.network.multicast_route = Some(through(9));
+        host.scan(0, &[eth0(), tunnel.clone()], Some(&eth0()));
+        assert!(!is_blamed(&host));
+
+        host.network.refuse(&["send by utun4"]);
+        host.send(secs(1));
+        assert_eq!(is_blamed(&host), expected);
+
+        host.network.addresses[1].is_up = false;
+        host.lan.reconcile(secs(2), &mut host.network);
+        assert_eq!(is_blamed(&host), expected);
+        assert_eq!(host.lan.status(secs(2), |_| false)[0].name.as_deref(), Some("utun4"));
     }
 }
 

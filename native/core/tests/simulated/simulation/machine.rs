@@ -7,7 +7,7 @@ use std::{
 
 use native_gossip_core::{
     Config, InterfaceAddress, JoinError, Network, NetworkConfig, Node, NodeName, Now, Received,
-    RecvMeta, ScannedAddress, Sent, Time, WallTime,
+    RecvMeta, RouteLookup, ScannedAddress, Sent, Time, WallTime,
     event::{SocketStep, SystemError},
 };
 use rand::{SeedableRng, rngs::StdRng};
@@ -72,8 +72,8 @@ impl Network for Wire {
         near.or(self.addresses.iter().find(|(index, _)| *index == ROUTED)).map(|(_, ours)| *ours)
     }
 
-    fn route(&mut self, _: SocketAddrV4) -> Result<Option<u32>, SystemError> {
-        Ok(Some(ROUTED))
+    fn route(&mut self, _: SocketAddrV4) -> Result<RouteLookup, SystemError> {
+        Ok(RouteLookup::Interface { index: ROUTED, name: format!("if{ROUTED}") })
     }
 
     fn join(&mut self, _: IpAddr, _: &InterfaceAddress) -> Result<(), JoinError> {

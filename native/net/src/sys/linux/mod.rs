@@ -103,6 +103,12 @@ pub(crate) fn is_membership_limit(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::ENOBUFS | libc::ENOMEM))
 }
 
+/// These are the errors of `unreachable`, `prohibit` and `blackhole`. Without a route, the error is
+/// `ENETUNREACH`.
+pub(crate) fn is_refusing_route(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(libc::EHOSTUNREACH | libc::EACCES | libc::EINVAL))
+}
+
 pub(crate) fn send_by(
     socket: &UdpSocket,
     interface: &InterfaceAddress,

@@ -7,8 +7,10 @@ use std::{
 };
 
 use mio::unix::SourceFd;
+use native_gossip_core::RouteLookup;
 use nix::{
     libc,
+    net::if_::if_indextoname,
     sys::socket::{
         AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, bind, recv, send,
         socket,
@@ -40,9 +42,15 @@ pub(crate) fn monitor_interfaces(group: IpAddr, poller: &Poller) -> io::Result<I
     Ok(socket)
 }
 
-/// Asks the kernel for the index of the interface to which `target` is routed. The route's source
-/// address doesn't reliably show that, because it may belong to another interface.
-pub(crate) fn route(target: Ipv4Addr) -> Option<u32> {
+/// Asks the kernel for the interface to which `target` is routed. The route's source address
+/// doesn't reliably show that, because it may belong to another interface.
+pub(crate) fn route(target: Ipv4Addr) -> Option<RouteLookup> {
+    let index = routed_index(target)?;
+    let name = if_indextoname(index).ok()?.to_string_lossy().into_owned();
+    Some(RouteLookup::Interface { index, name })
+}
+
+fn routed_index(target: Ipv4Addr) -> Option<u32> {
     let request = [
         &36u32.to_ne_bytes()[..], // nlmsghdr: length
         &libc::RTM_GETROUTE.to_ne_bytes(),

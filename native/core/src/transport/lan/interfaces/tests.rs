@@ -35,10 +35,6 @@ fn host() -> Vec<ScannedAddress> {
     ])
 }
 
-fn route(index: u32) -> Route {
-    Route { index, is_chosen_tunnel: false }
-}
-
 fn listed(names: &[&str]) -> InterfaceSelection {
     let selector = |text: &&str| match text.parse() {
         Ok(address) => InterfaceSelector::Address(address),
@@ -56,8 +52,9 @@ fn chosen(
 ) -> (Vec<String>, usize) {
     let mut remembered = vec!["eth2".to_owned()];
     let routed = found.iter().find(|f| Some(f.interface.address) == routed.map(address));
-    let routed = routed.map(|routed| route(routed.interface.index));
-    let chosen = choose(wanted, address(group), found, routed, None, &mut remembered);
+    let route =
+        routed.map_or(Route::Absent, |routed| Route::Open { index: routed.interface.index });
+    let chosen = choose(wanted, address(group), found, &route, None, &mut remembered);
     let shown = |i: &InterfaceAddress| format!("{} {}", i.name, i.address);
     (chosen.interfaces.iter().map(shown).collect(), chosen.missing.len())
 }
@@ -100,13 +97,13 @@ fn by_default_the_interface_of_the_route_is_chosen_and_without_a_route_all() {
 
 #[test]
 fn the_interface_with_the_address_in_our_name_is_added_unless_the_route_leads_to_the_loopback() {
-    for (routed, named, expected) in [
+    for (index, named, expected) in [
         (2, "10.1.0.1", &["eth0", "eth1"][..]),
         (2, "127.0.0.1", &["eth0"]),
         (1, "10.1.0.1", &["lo"]),
     ] {
         let (wanted, named) = (InterfaceSelection::Routed, Some(address(named)));
-        let chosen = choose(&wanted, GROUP, &host(), Some(route(routed)), named, &mut vec![]);
+        let chosen = choose(&wanted, GROUP, &host(), &Route::Open { index }, named, &mut vec![]);
         assert_eq!(chosen.interfaces.iter().map(|i| &i.name).collect::<Vec<_>>(), expected);
     }
 }
@@ -132,7 +129,7 @@ fn of_several_interfaces_with_a_listed_address_the_first_is_chosen() {
 #[test]
 fn a_listed_interface_that_is_missing_is_a_fault_with_its_reason() {
     let wanted = listed(&["eth2", "eth7", "10.7.0.1"]);
-    let missing = choose(&wanted, GROUP, &host(), None, None, &mut vec![]).missing;
+    let missing = choose(&wanted, GROUP, &host(), &Route::Absent, None, &mut vec![]).missing;
     let reason = |fault: &Fault| match fault {
         Fault::InterfaceMissing { reason, .. } => Some(*reason),
         _ => None,

@@ -1,0 +1,85 @@
+defmodule NativeGossip.Cluster.Interfaces.GroupRouteTest do
+  @moduledoc "Routes by which a user keeps the group off the LAN that has the default route."
+  use NativeGossip.Test.LanCase
+
+  alias NativeGossip.Dev.{Await, Lan, Mesh, Namespace}
+  alias NativeGossip.Test.AllClear
+
+  setup %{network: network} do
+    hosts = [host, other] = Enum.map(1..2, &Lan.host(network, &1))
+    Namespace.ip(host.enter, ["route del 224.0.0.0/4", "route add default dev eth0"])
+    {:ok, host: host, other: other, beams: Enum.map(hosts, &Lan.beam/1)}
+  end
+
+  test "a route that refuses the group leaves no interface, unless it refuses all addresses",
+       %{host: host, beams: [ours | _]} do
+    Lan.join(ours, [])
+
+    for kind <- ~w(unreachable prohibit blackhole) do
+      await_joined(ours, ["eth0"])
+      Namespace.ip(host.enter, ["route add #{kind} 224.0.0.0/4"])
+      await_joined(ours, [])
+      assert Lan.warnings(ours) == [:route_refused]
+      Namespace.ip(host.enter, ["route del #{kind} 224.0.0.0/4"])
+    end
+
+    assert hd(Lan.lines(ours, :warning)) =~ ~r/^\[route_refused\].*route.*multicast_if/
+
+    Namespace.ip(host.enter, ["route add unreachable 224.0.0.0/4"])
+    await_joined(ours, [])
+    Namespace.ip(host.enter, ["route replace unreachable default"])
+    await_joined(ours, ["eth0"])
+  end
+
+  test "multicast_if overrides such a route", %{host: host, beams: beams} do
+    Namespace.ip(host.enter, ["route add blackhole 224.0.0.0/4"])
+    Enum.each(beams, &Lan.join(&1, multicast_if: "eth0"))
+    Mesh.await(beams)
+    AllClear.assert!(beams)
+  end
+
+  test "seeds make such a route an info", %{host: host, other: other, beams: [ours, peer]} do
+    Namespace.ip(host.enter, ["route add blackhole 224.0.0.0/4"])
+    Lan.join(ours, seeds: other.address)
+    Lan.join(peer, seeds: host.address)
+    Mesh.await([ours, peer])
+
+    findings = fn -> for found <- Lan.status(ours).findings, do: {found.code, found.level} end
+    Await.until("it is an info", findings, &(&1 == [route_refused: :info]))
+  end
+
+  test "heartbeats leave by a bridge's port that has the route", %{host: host, beams: beams} do
+    Namespace.ip(host.enter, [
+      "link add br0 up type bridge mcast_snooping 0",
+      "address flush dev eth0",
+      "link set eth0 master br0",
+      "address add #{host.address}/24 dev br0",
+      "route add default dev br0",
+      "route add 224.0.0.0/4 dev eth0"
+    ])
+
+    Enum.each(beams, &Lan.join(&1, []))
+    Mesh.await(beams)
+    assert Enum.any?(Lan.lines(hd(beams)), &(&1 =~ "joined 233.252.1.32 on eth0 "))
+  end
+
+  test "a VPN that has the route, but no IPv4 address yet, is the only interface",
+       %{host: host, beams: [ours | _]} do
+    Namespace.ip(host.enter, [
+      "link add vpn0 up type veth peer name far",
+      "link set far up",
+      "address add fe80::5/64 dev vpn0 nodad",
+      "route add 224.0.0.0/4 dev vpn0"
+    ])
+
+    Lan.join(ours, [])
+    await_joined(ours, ["vpn0"])
+    advice = ~r/\[alone\].*doesn't use eth0: .*multicast_if/
+    Await.until("the status says so", fn -> "#{Lan.status(ours)}" end, &(&1 =~ advice))
+  end
+
+  defp await_joined(beam, names) do
+    joined = fn -> for %{joined: true} = it <- Lan.status(beam).memberships, do: it.name end
+    Await.until("it has joined on #{inspect(names)}", joined, &(&1 == names))
+  end
+end
