@@ -161,11 +161,50 @@ defmodule NativeGossip.FindingTest do
 
     for result <- confined ++ unheard do
       assert Probe.finding(result, default).fix =~
-               ~r/DNS.*Only if .* VPN, set resolve: :any_network on every topology$/
+               ~r/DNS.*Only if .* VPN, set resolve: :any_network on all nodes$/
     end
 
     for result <- unheard,
         do: refute(Probe.finding(result, %{default | any_network?: true}).fix =~ "any_network")
+  end
+
+  test "only a node with several topologies is told to change every one" do
+    fix = &Probe.finding(result(:name_elsewhere, confined?: true), struct!(Setup, &1)).fix
+    refute fix.(secret?: true) =~ "topolog"
+    assert fix.(secret?: true, several_topologies?: true) =~ ":any_network on every topology"
+  end
+
+  test "if two hosts share the name, the advice is a name for each, and not an address" do
+    setups = [%Setup{}, %Setup{secret?: true}, %Setup{secret?: true, resolve?: true}]
+    shared = [ours: :"a@b.lan", heard_from: {192, 0, 2, 7}]
+
+    for code <- ~w(name_unresolved name_loopback name_elsewhere)a,
+        setup <- setups,
+        confined? <- [true, nil] do
+      fix = Probe.finding(result(code, shared ++ [confined?: confined?]), setup).fix
+      assert fix =~ "each host a name of its own"
+      assert fix =~ ":any_network" == (confined? == true or not setup.resolve?)
+      refute fix =~ "address"
+    end
+
+    for other <- [[ours: :"a@a.lan"], [heard_from: {127, 0, 0, 1}], [heard_from: nil]] do
+      refute Probe.finding(result(:name_elsewhere, shared ++ other), %Setup{}).fix =~ "each host"
+    end
+  end
+
+  test "if a name leads elsewhere and its port is closed, a port that isn't pinned is named" do
+    resolving = %Setup{secret?: true, resolve?: true}
+
+    for obstacle <- [:port_refused, :port_filtered],
+        setup <- [%Setup{}, resolving],
+        confined? <- [true, false] do
+      result = result(:name_elsewhere, obstacle: obstacle, confined?: confined?)
+      assert Probe.finding(result, setup).fix =~ ~r/pin the port.*publish/i
+      assert Probe.finding(result, setup).fix =~ "correct"
+      refute Probe.finding(result, %{setup | ports_pinned?: true}).fix =~ ~r/pin the port/i
+    end
+
+    refute Probe.finding(result(:name_elsewhere, confined?: true), resolving).fix =~ "publish"
   end
 
   test "a line that may be a tunnel isn't advised resolve: true, which wouldn't help" do

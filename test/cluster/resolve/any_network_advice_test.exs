@@ -41,7 +41,8 @@ defmodule NativeGossip.Cluster.Resolve.AnyNetworkAdviceTest do
 
       for beam <- beams do
         find = fn -> Enum.find(Lan.status(beam).findings, &(&1.code == unquote(code))) end
-        assert Await.until("it has the finding", find, & &1).fix =~ "set resolve: :any_network"
+        fix = Await.until("it has the finding", find, & &1).fix
+        assert fix =~ "set resolve: :any_network on all nodes"
         assert Beam.connected(beam) == []
       end
 

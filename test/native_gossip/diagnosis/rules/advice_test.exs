@@ -20,7 +20,8 @@ defmodule NativeGossip.Diagnosis.Rules.AdviceTest do
 
   defp setup_of(config) do
     options = Options.validate!(config, :lan)
-    %{Setup.new(options, Options.heartbeat_form(options)) | os: :linux, own_name: :app@kitchen}
+    setup = Setup.new(options, Options.heartbeat_form(options))
+    %{setup | os: :linux, own_name: :app@kitchen, several_topologies?: false}
   end
 
   defp child(options), do: setup_of(elem(Child.topology(options), 1)[:config])
@@ -40,7 +41,7 @@ defmodule NativeGossip.Diagnosis.Rules.AdviceTest do
           [name_kind: :short],
           [name_kind: :long, started_by: :release, ports_pinned?: true],
           [dist_family: :inet6, transport: :tls],
-          [os: :nt]
+          [os: :nt, several_topologies?: true]
         ],
         do: struct!(setup, vm)
   end
@@ -75,7 +76,7 @@ defmodule NativeGossip.Diagnosis.Rules.AdviceTest do
       secret?: ~r/(give all nodes|set|add) (a|the option) secret|give this node the same one/i,
       seeds?: ~r/(set|use|in) (the option )?seeds|with seeds|mean :seeds/i,
       resolve?: ~r/resolve: true|mean :resolve/,
-      any_network?: ~r/:any_network on every topology/
+      any_network?: ~r/:any_network on (all nodes|every topology)/
     ]
 
     for {has, asking} <- asks do
