@@ -6,7 +6,7 @@ use std::{
 };
 
 use if_addrs::{IfAddr, IfOperStatus, Ifv4Addr, Ifv6Addr};
-use native_gossip_core::{InterfaceAddress, RouteLookup, ScannedAddress};
+use native_gossip_core::{InterfaceAddress, Link, RouteLookup, ScannedAddress};
 
 use crate::sys;
 
@@ -78,11 +78,11 @@ pub(crate) fn route_by_source(target: SocketAddr) -> io::Result<RouteLookup> {
         Err(error) if sys::is_refusing_route(&error) => return Ok(RouteLookup::Refused),
         Err(_) => return Ok(RouteLookup::NoRoute),
     };
-    let owner = list()?.into_iter().map(|found| found.interface).rfind(|it| it.address == source);
-    Ok(match owner {
-        Some(InterfaceAddress { index, name, .. }) => RouteLookup::Interface { index, name },
-        None => RouteLookup::NoRoute,
-    })
+    let Some(owner) = list()?.into_iter().rfind(|found| found.interface.address == source) else {
+        return Ok(RouteLookup::NoRoute);
+    };
+    let InterfaceAddress { index, name, .. } = owner.interface;
+    Ok(RouteLookup::Link(Link { index, name, is_up: owner.is_up }))
 }
 
 #[cfg(test)]

@@ -151,7 +151,7 @@ impl Network for SystemNetwork {
 
     fn route(&mut self, target: SocketAddrV4) -> Result<RouteLookup, SystemError> {
         match sys::route(*target.ip()) {
-            Some(route) => Ok(route),
+            Some(link) => Ok(RouteLookup::Link(link)),
             None => interfaces::route_by_source(target.into()).map_err(system_error),
         }
     }

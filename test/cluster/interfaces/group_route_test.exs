@@ -13,6 +13,9 @@ defmodule NativeGossip.Cluster.Interfaces.GroupRouteTest do
 
   test "a route that refuses the group leaves no interface, unless it refuses all addresses",
        %{host: host, beams: [ours | _]} do
+    # Routers null-route the reserved ranges, so those don't stand for all addresses.
+    reserved = ~w(192.0.2.0/24 198.18.0.0/15 198.51.100.0/24 203.0.113.0/24 240.0.0.0/4)
+    Namespace.ip(host.enter, Enum.map(reserved, &"route add blackhole #{&1}"))
     Lan.join(ours, [])
 
     for kind <- ~w(unreachable prohibit blackhole) do
@@ -48,19 +51,30 @@ defmodule NativeGossip.Cluster.Interfaces.GroupRouteTest do
     Await.until("it is an info", findings, &(&1 == [route_refused: :info]))
   end
 
-  test "heartbeats leave by a bridge's port that has the route", %{host: host, beams: beams} do
-    Namespace.ip(host.enter, [
-      "link add br0 up type bridge mcast_snooping 0",
-      "address flush dev eth0",
-      "link set eth0 master br0",
-      "address add #{host.address}/24 dev br0",
-      "route add default dev br0",
-      "route add 224.0.0.0/4 dev eth0"
-    ])
+  test "hosts that route the group to a bridge's port send there, and hear by the bridge",
+       %{host: host, other: other, beams: beams} do
+    for %{enter: enter, address: address} <- [host, other] do
+      Namespace.ip(enter, [
+        "link add br0 up type bridge mcast_snooping 0",
+        "address flush dev eth0",
+        "link set eth0 master br0",
+        "address add #{address}/24 dev br0",
+        "route replace default dev br0",
+        "route replace 224.0.0.0/4 dev eth0"
+      ])
+    end
+
+    # A port that was up before it joined the bridge keeps its link-local address.
+    Namespace.ip(other.enter, ["address add fe80::2/64 dev eth0 nodad"])
 
     Enum.each(beams, &Lan.join(&1, []))
     Mesh.await(beams)
-    assert Enum.any?(Lan.lines(hd(beams)), &(&1 =~ "joined 233.252.1.32 on eth0 "))
+    AllClear.assert!(beams)
+
+    for beam <- beams do
+      assert [%{name: "eth0", heard_ms: heard_ms}] = Lan.status(beam).memberships
+      assert is_integer(heard_ms)
+    end
   end
 
   test "a VPN that has the route, but no IPv4 address yet, is the only interface",
@@ -76,6 +90,10 @@ defmodule NativeGossip.Cluster.Interfaces.GroupRouteTest do
     await_joined(ours, ["vpn0"])
     advice = ~r/\[alone\].*doesn't use eth0: .*multicast_if/
     Await.until("the status says so", fn -> "#{Lan.status(ours)}" end, &(&1 =~ advice))
+
+    Namespace.ip(host.enter, ["link set far down"])
+    await_joined(ours, [])
+    assert hd(Lan.await_lines(ours, :warning)) =~ ~r/^\[route_unusable\].* vpn0 .*multicast_if/
   end
 
   defp await_joined(beam, names) do

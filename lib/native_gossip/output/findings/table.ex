@@ -51,12 +51,11 @@ defmodule NativeGossip.Output.Findings.Table do
     {:interface_missing, :warning, [], "can't join {group} on {wanted}: {text}",
      "Correct the option multicast_if, or check that the interface has a link and an address"},
     {:route_refused, :warning, [:optional, :route],
-     "can't join {group}: this host's route to it is unreachable, prohibit or blackhole",
-     "If that route only stands in for a VPN, check the VPN. " <>
-       "Otherwise remove it, or name the cluster's interface in the option multicast_if"},
+     "this host's route to {group} refuses it (unreachable, prohibit or blackhole)",
+     "If the cluster is on a LAN, name that interface in the option multicast_if. " <>
+       "Otherwise check the VPN that should have the route"},
     {:route_unusable, :warning, [:optional, :route],
-     "this host's route to {group} keeps heartbeats on {interface}, which is down or doesn't " <>
-       "carry them",
+     "this host's route to {group} leads to {interface}, which is down or can't send heartbeats",
      "Check that interface or its VPN. " <>
        "If the cluster is on another one, name that in the option multicast_if"},
     {:no_interface, :warning, [:no_interface],

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::route::Route;
 use crate::model::{
-    Fault, InterfaceAddress, InterfaceSelection, InterfaceSelector, MissingReason, Network,
+    Fault, InterfaceAddress, InterfaceSelection, InterfaceSelector, Link, MissingReason, Network,
     ScannedAddress,
 };
 
@@ -160,22 +160,20 @@ impl<'a> Host<'a> {
     fn by_route(&self, remembered: &[String]) -> Chosen {
         match self.route {
             Route::Refused => Chosen::none(Fault::RouteRefused { group: self.group }),
-            Route::Confined { index, name } => self.confined(*index, name),
+            Route::Confined(link) => self.confined(link),
             Route::Open { .. } | Route::Absent => self.unconfined(remembered),
         }
     }
 
     /// Chooses only this interface. No other one stands in while it has no link. Without an
     /// address, it is joined by its index.
-    fn confined(&self, index: u32, name: &str) -> Chosen {
-        let group = self.group;
-        let own = self.entries_of(index).map(|found| &found.interface);
-        let interface = one_address_each(own).pop().unwrap_or_else(|| InterfaceAddress {
-            name: name.into(),
-            index,
-            ..any_interface(group)
-        });
-        if self.entries_of(index).all(|found| found.is_up) {
+    fn confined(&self, link: &Link) -> Chosen {
+        let (group, index) = (self.group, link.index);
+        let unaddressed =
+            InterfaceAddress { name: link.name.clone(), index, ..any_interface(group) };
+        let addresses = self.entries_of(index).map(|found| &found.interface);
+        let interface = one_address_each(addresses).pop().unwrap_or(unaddressed);
+        if link.is_up {
             Chosen { confined_to: Some(index), ..Chosen::only(interface) }
         } else {
             Chosen::none(Fault::RouteUnusable { group, interface })

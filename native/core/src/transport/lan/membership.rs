@@ -78,16 +78,22 @@ impl Membership {
         self.joined_at.is_some()
     }
 
+    pub(super) fn sends(&self) -> bool {
+        self.is_joined() && self.send_error.is_none()
+    }
+
     pub(super) fn works(&self) -> bool {
-        self.is_joined() && self.send_error.is_none() && !self.is_deaf
+        self.sends() && !self.is_deaf
     }
 
     /// Whether a packet that arrived on the interface with this index may be due to this
     /// membership. If in doubt, it may: `index` is `None` if the packet's interface is unknown, and
-    /// our own index is 0 if we let the system choose the interface.
+    /// our own index is 0 if we let the system choose the interface. One without an address may be
+    /// a bridge's port, whose packets arrive on the bridge.
     pub(super) fn may_receive_on(&self, index: Option<u32>) -> bool {
-        let ours = self.interface.index;
-        self.is_joined() && (ours == 0 || index.is_none_or(|index| index == ours))
+        let InterfaceAddress { index: ours, address, .. } = self.interface;
+        let is_unsure = ours == 0 || address.is_unspecified();
+        self.is_joined() && (is_unsure || index.is_none_or(|index| index == ours))
     }
 
     pub(super) fn hears_others(&self, now: Time, within: Duration) -> bool {

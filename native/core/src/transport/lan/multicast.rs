@@ -266,11 +266,11 @@ impl Multicast {
         chosen.chain(self.missing.iter().filter_map(missing_status)).collect()
     }
 
-    /// Names the route as the reason why the node only has an interface that doesn't work.
+    /// Names the route as the reason why the node uses an interface that can't send.
     fn route_fault(&self) -> Option<Fault> {
         let index = self.confined_to?;
         let broken =
-            self.memberships.iter().find(|it| it.interface().index == index && !it.works());
+            self.memberships.iter().find(|it| it.interface().index == index && !it.sends());
         let interface = broken?.interface().clone();
         Some(Fault::RouteUnusable { group: self.target.ip(), interface })
     }

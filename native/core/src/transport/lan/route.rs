@@ -2,11 +2,11 @@
 //!
 //! The route only shows a choice if it differs from that of ordinary addresses. A VPN that takes
 //! all routes has the group's too, and a kill switch that refuses all addresses refuses the group
-//! too. Neither is meant to keep a node off its LAN.
+//! too. Neither is a choice about the group.
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-use crate::model::{Network, RouteLookup, ScannedAddress, SystemError};
+use crate::model::{Link, Network, RouteLookup, ScannedAddress, SystemError};
 
 /// Stands for any address on the Internet, so it must have no route of its own. That rules out the
 /// reserved ranges, which VPNs exclude and routers null-route, and the public resolvers, to which
@@ -23,7 +23,7 @@ pub(super) enum Route {
     Open { index: u32 },
     /// The user has routed the group into a point-to-point tunnel, or to an interface without an
     /// IPv4 address, which may be a VPN that is still starting. No other interface may be used.
-    Confined { index: u32, name: String },
+    Confined(Link),
     /// The user has a route that refuses the group. No interface may be used.
     Refused,
 }
@@ -42,11 +42,12 @@ impl Route {
                 Some(_) => Self::Refused,
                 None => Self::Absent,
             },
-            RouteLookup::Interface { index, name } => {
+            RouteLookup::Link(link) => {
+                let index = link.index;
                 let is_chosen = !network.has_automatic_group_routes()
                     && may_be_tunnel(index, addresses)
                     && network.route(ordinary)?.index() != Some(index);
-                if is_chosen { Self::Confined { index, name } } else { Self::Open { index } }
+                if is_chosen { Self::Confined(link) } else { Self::Open { index } }
             }
         })
     }
@@ -54,7 +55,7 @@ impl Route {
     /// The index of the interface to which it leads.
     pub(super) fn index(&self) -> Option<u32> {
         match self {
-            Self::Open { index } | Self::Confined { index, .. } => Some(*index),
+            Self::Open { index } | Self::Confined(Link { index, .. }) => Some(*index),
             Self::Absent | Self::Refused => None,
         }
     }
@@ -101,7 +102,7 @@ mod tests {
     #[test]
     fn a_route_of_its_own_confines_the_group_to_what_may_be_a_tunnel() {
         for index in [TUNNEL, ONLY_IPV6, UNLISTED] {
-            let confined = Route::Confined { index, name: format!("if{index}") };
+            let confined = Route::Confined(Link { index, name: format!("if{index}"), is_up: true });
             assert_eq!(look_up(host(through(index), Some(ETH0))), confined);
             assert_eq!(look_up(host(through(index), None)), confined);
             assert_eq!(look_up(host(through(index), Some(index))), Route::Open { index });

@@ -67,7 +67,7 @@ impl Scan {
     pub(crate) fn interface_name(&self, index: Option<u32>) -> Option<String> {
         match &self.route {
             // That interface may have no address, and the list then lacks it.
-            Route::Confined { index: routed, name } if index == Some(*routed) => Some(name.clone()),
+            Route::Confined(link) if index == Some(link.index) => Some(link.name.clone()),
             _ => self.interface(index).map(|found| found.name.clone()),
         }
     }

@@ -6,8 +6,8 @@ use std::{
 };
 
 use native_gossip_core::{
-    Config, InterfaceAddress, JoinError, Network, NetworkConfig, Node, NodeName, Now, Received,
-    RecvMeta, RouteLookup, ScannedAddress, Sent, Time, WallTime,
+    Config, InterfaceAddress, JoinError, Link, Network, NetworkConfig, Node, NodeName, Now,
+    Received, RecvMeta, RouteLookup, ScannedAddress, Sent, Time, WallTime,
     event::{SocketStep, SystemError},
 };
 use rand::{SeedableRng, rngs::StdRng};
@@ -73,7 +73,7 @@ impl Network for Wire {
     }
 
     fn route(&mut self, _: SocketAddrV4) -> Result<RouteLookup, SystemError> {
-        Ok(RouteLookup::Interface { index: ROUTED, name: format!("if{ROUTED}") })
+        Ok(RouteLookup::Link(Link { index: ROUTED, name: format!("if{ROUTED}"), is_up: true }))
     }
 
     fn join(&mut self, _: IpAddr, _: &InterfaceAddress) -> Result<(), JoinError> {

@@ -1,16 +1,16 @@
-//! What rtnetlink knows: when interfaces change, and where a route leads.
+//! What rtnetlink knows: when interfaces change, where a route leads, and the state of a link.
 
 use std::{
+    ffi::CStr,
     io,
     net::{IpAddr, Ipv4Addr},
     os::fd::{AsRawFd, OwnedFd},
 };
 
 use mio::unix::SourceFd;
-use native_gossip_core::RouteLookup;
+use native_gossip_core::Link;
 use nix::{
     libc,
-    net::if_::if_indextoname,
     sys::socket::{
         AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, bind, recv, send,
         socket,
@@ -19,9 +19,11 @@ use nix::{
 
 use crate::poller::{INTERFACES, Poller};
 
-/// The size of `nlmsghdr` and `rtmsg` in bytes. In a reply, the route's attributes come after these
-/// headers.
-const HEADERS: usize = 16 + 12;
+/// The sizes of three headers in bytes. Each message begins with the first. Then comes the header
+/// of a route or of a link, and then its attributes.
+const NLMSGHDR: usize = 16;
+const RTMSG: usize = 12;
+const IFINFOMSG: usize = 16;
 
 /// The rtnetlink(7) groups to subscribe to if the multicast group is IPv6. They include the
 /// addresses of both families, because Erlang's distribution may use the other one.
@@ -44,39 +46,67 @@ pub(crate) fn monitor_interfaces(group: IpAddr, poller: &Poller) -> io::Result<I
 
 /// Asks the kernel for the interface to which `target` is routed. The route's source address
 /// doesn't reliably show that, because it may belong to another interface.
-pub(crate) fn route(target: Ipv4Addr) -> Option<RouteLookup> {
-    let index = routed_index(target)?;
-    let name = if_indextoname(index).ok()?.to_string_lossy().into_owned();
-    Some(RouteLookup::Interface { index, name })
-}
-
-fn routed_index(target: Ipv4Addr) -> Option<u32> {
+pub(crate) fn route(target: Ipv4Addr) -> Option<Link> {
     let request = [
-        &36u32.to_ne_bytes()[..], // nlmsghdr: length
-        &libc::RTM_GETROUTE.to_ne_bytes(),
-        &1u16.to_ne_bytes(), // NLM_F_REQUEST
-        &[0; 8],
-        &[2, 32], // rtmsg: AF_INET, length of the prefix
+        &[2, 32][..], // rtmsg: AF_INET, length of the prefix
         &[0; 10],
         &8u16.to_ne_bytes(), // rtattr: length
         &libc::RTA_DST.to_ne_bytes(),
         &target.octets(),
     ];
+    let route = ask(libc::RTM_GETROUTE, &request.concat())?;
+    let index = number(attribute(route.get(RTMSG..)?, libc::RTA_OIF)?)?;
+
+    let link = ask_link(index)?;
+    let name = attribute(link.get(IFINFOMSG..)?, libc::IFLA_IFNAME)?;
+    let name = CStr::from_bytes_until_nul(name).ok()?.to_string_lossy().into_owned();
+    let flags = number(link.get(8..)?)?; // ifinfomsg: ifi_flags
+    Some(Link { index, name, is_up: flags & libc::IFF_RUNNING.cast_unsigned() != 0 })
+}
+
+/// The index of the bridge or the bond of which this interface is a port.
+pub(super) fn master(index: u32) -> Option<u32> {
+    number(attribute(ask_link(index)?.get(IFINFOMSG..)?, libc::IFLA_MASTER)?)
+}
+
+fn ask_link(index: u32) -> Option<Vec<u8>> {
+    let ifinfomsg = [&[0; 4][..], &index.to_ne_bytes(), &[0; 8]];
+    ask(libc::RTM_GETLINK, &ifinfomsg.concat())
+}
+
+/// Returns the reply without its `nlmsghdr`, unless it is an error.
+fn ask(kind: u16, request: &[u8]) -> Option<Vec<u8>> {
+    let message = [
+        &u32::try_from(NLMSGHDR + request.len()).ok()?.to_ne_bytes()[..], // nlmsghdr: length
+        &kind.to_ne_bytes(),
+        &1u16.to_ne_bytes(), // NLM_F_REQUEST
+        &[0; 8],
+        request,
+    ];
+    // A longer reply is cut off, but the attributes that we read come early.
     let (socket, mut reply) = (open().ok()?, [0; 1024]);
     // The kernel queues its reply before `send` returns, so the non-blocking `recv` finds it.
-    send(socket.as_raw_fd(), &request.concat(), MsgFlags::empty()).ok()?;
+    send(socket.as_raw_fd(), &message.concat(), MsgFlags::empty()).ok()?;
     let len = recv(socket.as_raw_fd(), &mut reply, MsgFlags::empty()).ok()?;
-    let is_route = u16::from_ne_bytes([reply[4], reply[5]]) == libc::RTM_NEWROUTE;
-    let mut attributes = reply.get(HEADERS..len).filter(|_| is_route)?;
+    let is_error = i32::from(u16::from_ne_bytes([reply[4], reply[5]])) == libc::NLMSG_ERROR;
+    reply.get(NLMSGHDR..len).filter(|_| !is_error).map(<[u8]>::to_vec)
+}
+
+/// Returns the bytes from the start of an attribute's value.
+fn attribute(mut attributes: &[u8], wanted: u16) -> Option<&[u8]> {
     loop {
         let (len, rest) = attributes.split_first_chunk()?;
         let (kind, value) = rest.split_first_chunk()?;
-        if u16::from_ne_bytes(*kind) == libc::RTA_OIF {
-            return value.first_chunk().copied().map(u32::from_ne_bytes);
+        if u16::from_ne_bytes(*kind) == wanted {
+            return Some(value);
         }
         let len = usize::from(u16::from_ne_bytes(*len));
         attributes = attributes.get(len.max(4).next_multiple_of(4)..)?;
     }
+}
+
+fn number(bytes: &[u8]) -> Option<u32> {
+    bytes.first_chunk().copied().map(u32::from_ne_bytes)
 }
 
 fn open() -> nix::Result<OwnedFd> {
