@@ -7,7 +7,10 @@ for stops <- [:nothing, :topology, :vm] do
     use NativeGossip.Test.LanCase
 
     alias NativeGossip.Dev.{Await, Beam, Inside, Lan, Namespace, OsProcess}
+    alias NativeGossip.Otp
+    alias NativeGossip.Repair.RetryCap
     alias NativeGossip.Test.{Global, Load}
+    alias NativeGossip.Topology.Distribution
 
     @moduletag stops: stops
 
@@ -16,10 +19,19 @@ for stops <- [:nothing, :topology, :vm] do
       flag = if context.stops == :vm, do: [], else: ~w(-shutdown_time 2000)
       {here, one, peer} = start(context.network, flag)
       inbox = Beam.call(peer, :erlang, :spawn, [Process, :sleep, [:infinity]])
+      sender = Beam.call(one, Distribution, :senders, [])[peer.name]
+      socket = Beam.call(one, Otp, :socket, [sender])
       sent = fill_and_disconnect(one, peer, inbox)
       stop(context.stops, one)
 
       await_silence(here, 16_000)
+
+      # The OS has the tick time as its limit too, in case the repair's process is killed.
+      if context.stops == :nothing do
+        option = [socket, RetryCap.user_timeout(), :integer]
+        assert Beam.call(one, Otp, :raw_option, option) == {:ok, 3_600_000}
+      end
+
       OsProcess.signal(peer.os_pid, "CONT")
       arrived = fn -> Beam.call(peer, Process, :info, [inbox, :message_queue_len]) end
       Await.until("all have arrived", arrived, &(&1 == {:message_queue_len, sent}))

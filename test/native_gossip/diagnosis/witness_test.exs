@@ -64,6 +64,37 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     assert Beam.call(d, Probe, :run, [e.name, [connect: :disconnected]]).cause == :disconnected
   end
 
+  test "a failed search drops an older reason, unless the node is connected", %{epmd: epmd} do
+    [a, b] = for name <- ~w(a b), do: beam(epmd, name)
+    assert Beam.call(a, Node, :connect, [b.name])
+
+    # The witness drops a node's reason when it connects.
+    _state = Beam.call(a, :sys, :get_state, [Witness])
+
+    assert reason_after_dial(a, :"gone@127.0.0.1", {:error, :nxdomain}) == nil
+    assert reason_after_dial(a, :"gone@127.0.0.1", {:ok, {127, 0, 0, 1}}) == :older
+    assert reason_after_dial(a, b.name, {:error, :nxdomain}) == :older
+  end
+
+  # The dial ends after its first step, whose search has this result.
+  defp reason_after_dial(beam, node, found) do
+    dial = """
+    alias NativeGossip.Diagnosis.{Causes, Witness}
+    alias NativeGossip.Resolve.{Selection, Target}
+
+    Causes.put(node, :attempt, {nil, :older})
+    {name, host} = NativeGossip.Util.NodeName.split(node)
+    Selection.check(Target.new(name, host, :inet), fn -> found end)
+    observer = Process.monitor(Task.await(Task.async(Witness, :observe, [node])))
+    receive do: ({:DOWN, ^observer, _, _, _} -> Causes.last_attempt(node))
+    """
+
+    {{nil, said}, _binding} =
+      Beam.call(beam, Code, :eval_string, [dial, [node: node, found: found]])
+
+    said
+  end
+
   test "only known words in the log count, whatever else is logged", %{epmd: epmd} do
     a = beam(epmd, "a")
     log = fn message -> Beam.call(a, :logger, :log, [:error, message]) end
