@@ -60,66 +60,6 @@ defmodule NativeGossip.Docs.RecipesTest do
     end
   end
 
-  describe "replacing cluster.pem" do
-    @describetag :linux
-    @describetag skip: Requirement.linux()
-
-    setup %{tmp_dir: folder} do
-      make = Manual.block(@encryption, "in a shell")
-
-      begin =
-        ~s(HOME="$PWD"\n) <> Manual.block(@encryption, "to replace the file, in your project")
-
-      Shell.run!(folder, make <> begin)
-      %{make: make, begin: begin, rounds: Manual.block(@encryption, "in ~/new_pem")}
-    end
-
-    test "gives the same private files twice, and none without a new one", context do
-      %{tmp_dir: folder, rounds: rounds} = context
-      assert_harmless_failure("#{folder}/new_pem", rounds)
-
-      Shell.run!("#{folder}/new_pem", context.make <> rounds)
-      before = Shell.snapshot(folder)
-      Shell.run!("#{folder}/new_pem", context.make <> rounds)
-      assert Shell.snapshot(folder) == before
-      assert Shell.run!(folder, "stat -c %a new_pem/?/cluster.pem") == "600\n600\n600\n"
-    end
-
-    test "doesn't reuse the folder of an earlier time", %{tmp_dir: folder, begin: begin} do
-      File.write!("#{folder}/cluster.pem", "a later one")
-      assert_harmless_failure(folder, begin)
-    end
-
-    test "in Compose stops at the first container that doesn't rejoin", %{tmp_dir: folder} do
-      Shell.stand_in(
-        folder,
-        "docker",
-        ~S(if [ $1 = compose ]; then echo one two; else echo "$@"; fi)
-      )
-
-      recipe = "round=new_pem\n" <> Manual.block(@encryption, "for each round, in Compose")
-      File.write!("#{folder}/new_pem/cluster.pem", "the round's")
-
-      assert Shell.run!(folder, recipe <> "cat cluster.pem") == """
-             restart one
-             exec one /app/bin/my_app rpc NativeGossip.check!(:my_app)
-             restart two
-             exec two /app/bin/my_app rpc NativeGossip.check!(:my_app)
-             the round's\
-             """
-
-      Shell.stand_in(folder, "timeout", "exit 124")
-      assert Shell.run(folder, recipe) == {"restart one\n", 124}
-    end
-
-    test "on Kubernetes restarts no pod if the secret isn't replaced", %{tmp_dir: folder} do
-      Shell.stand_in(folder, "kubectl", "echo $1 >>calls; [ $1 != replace ]")
-      recipe = "round=new_pem\n" <> Manual.block(@encryption, "for each round, on Kubernetes")
-      assert {_, 1} = Shell.run(folder, recipe)
-      assert Shell.run!(folder, "sort calls") == "create\nreplace\n"
-    end
-  end
-
   describe "the archive" do
     @describetag skip: Requirement.unix()
 

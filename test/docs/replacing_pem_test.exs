@@ -21,7 +21,8 @@ defmodule NativeGossip.Docs.ReplacingPemTest do
       Shell.run!(folder, """
       HOME="$PWD"
       #{String.replace(make, "authority-$id", unquote(authority))}
-      #{Manual.block(@page, "to replace the file, in your project")}
+      #{Manual.block(@page, "to replace the file")}
+      cp ../cluster.pem old.pem
       #{make}
       #{Manual.block(@page, "in ~/new_pem")}
       """)
