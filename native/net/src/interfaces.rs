@@ -82,7 +82,13 @@ pub(crate) fn route_by_source(target: SocketAddr) -> io::Result<RouteLookup> {
         return Ok(RouteLookup::NoRoute);
     };
     let InterfaceAddress { index, name, .. } = owner.interface;
-    Ok(RouteLookup::Link(Link { index, name, is_up: owner.is_up }))
+    Ok(RouteLookup::Link(Link {
+        index,
+        name,
+        is_up: owner.is_up,
+        source: Some(source),
+        bridge: None,
+    }))
 }
 
 #[cfg(test)]

@@ -55,6 +55,9 @@ defmodule NativeGossip.Cluster.Interfaces.GroupRouteTest do
        %{host: host, other: other, beams: beams} do
     for %{enter: enter, address: address} <- [host, other] do
       Namespace.ip(enter, [
+        # Linux would take its source address from this interface, which comes first.
+        "link add mgmt up type veth peer name far",
+        "address add 192.168.9.1/24 dev mgmt",
         "link add br0 up type bridge mcast_snooping 0",
         "address flush dev eth0",
         "link set eth0 master br0",

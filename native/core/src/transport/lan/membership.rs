@@ -36,6 +36,9 @@ pub(super) enum Symptom {
 
 pub(super) struct Membership {
     interface: InterfaceAddress,
+    /// The bridge of which the interface is a port. It takes all packets that arrive at the port,
+    /// so we join there too, but only to listen.
+    bridge: Option<InterfaceAddress>,
     group: IpAddr,
     joined_at: Option<Time>,
     join_error: Option<JoinError>,
@@ -54,9 +57,14 @@ pub(super) struct Membership {
 }
 
 impl Membership {
-    pub(super) fn new(group: IpAddr, interface: InterfaceAddress) -> Self {
+    pub(super) fn new(
+        group: IpAddr,
+        interface: InterfaceAddress,
+        bridge: Option<InterfaceAddress>,
+    ) -> Self {
         Self {
             interface,
+            bridge,
             group,
             joined_at: None,
             join_error: None,
@@ -74,6 +82,15 @@ impl Membership {
         &self.interface
     }
 
+    pub(super) fn bridge(&self) -> Option<&InterfaceAddress> {
+        self.bridge.as_ref()
+    }
+
+    /// The interface, and its bridge if it has one.
+    fn listens_on(&self) -> impl Iterator<Item = &InterfaceAddress> {
+        [&self.interface].into_iter().chain(&self.bridge)
+    }
+
     pub(super) fn is_joined(&self) -> bool {
         self.joined_at.is_some()
     }
@@ -88,12 +105,10 @@ impl Membership {
 
     /// Whether a packet that arrived on the interface with this index may be due to this
     /// membership. If in doubt, it may: `index` is `None` if the packet's interface is unknown, and
-    /// our own index is 0 if we let the system choose the interface. One without an address may be
-    /// a bridge's port, whose packets arrive on the bridge.
+    /// our own index is 0 if we let the system choose the interface.
     pub(super) fn may_receive_on(&self, index: Option<u32>) -> bool {
-        let InterfaceAddress { index: ours, address, .. } = self.interface;
-        let is_unsure = ours == 0 || address.is_unspecified();
-        self.is_joined() && (is_unsure || index.is_none_or(|index| index == ours))
+        let is_ours = |index| self.listens_on().any(|ours| ours.index == index);
+        self.is_joined() && (self.interface.index == 0 || index.is_none_or(is_ours))
     }
 
     pub(super) fn hears_others(&self, now: Time, within: Duration) -> bool {
@@ -114,7 +129,8 @@ impl Membership {
     /// Joins the group. Returns an event if the membership begins, or ends because the join failed.
     pub(super) fn join(&mut self, now: Time, network: &mut impl Network) -> Option<Event> {
         let was_joined = self.is_joined();
-        self.join_error = network.join(self.group, &self.interface).err();
+        let joined = network.join(self.group, &self.interface);
+        self.join_error = joined.and_then(|()| self.join_bridge(network)).err();
         self.joined_at = self.join_error.is_none().then_some(now);
         match (was_joined, self.is_joined()) {
             (false, true) => Some(Event::GroupJoined(self.group, self.interface.clone())),
@@ -123,10 +139,16 @@ impl Membership {
         }
     }
 
+    /// If that fails, the port is left again, so that no half of a membership remains.
+    fn join_bridge(&self, network: &mut impl Network) -> Result<(), JoinError> {
+        let Some(bridge) = &self.bridge else { return Ok(()) };
+        network.join(self.group, bridge).inspect_err(|_| network.leave(self.group, &self.interface))
+    }
+
     /// Leaves the group. Returns an event if we were a member.
     pub(super) fn leave(&mut self, network: &mut impl Network) -> Option<Event> {
         self.joined_at.take()?;
-        network.leave(self.group, &self.interface);
+        self.listens_on().for_each(|interface| network.leave(self.group, interface));
         Some(Event::GroupLeft(self.group, self.interface.clone()))
     }
 
@@ -204,7 +226,7 @@ impl Membership {
         if let Symptom::Deaf = symptom {
             self.is_deaf = true;
         }
-        network.leave(self.group, &self.interface);
+        self.listens_on().for_each(|interface| network.leave(self.group, interface));
         self.join(now, network)
     }
 

@@ -156,7 +156,7 @@ impl Lan {
             Ok(()) => multicast.choose(&self.scan, self.name_address),
             Err(fault) => multicast.guess(fault, &self.scan, network),
         };
-        multicast.keep_only(chosen, network, &mut self.outbox);
+        multicast.keep_only(chosen, &self.scan, network, &mut self.outbox);
         multicast.join_all(now, self.scan.route().index(), network, &mut self.outbox);
     }
 

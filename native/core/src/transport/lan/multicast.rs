@@ -103,14 +103,19 @@ impl Multicast {
     pub(super) fn keep_only(
         &mut self,
         chosen: Vec<InterfaceAddress>,
+        scan: &Scan,
         network: &mut impl Network,
         outbox: &mut Outbox,
     ) {
         let mut old = std::mem::take(&mut self.memberships);
-        for interface in chosen {
-            let membership = match old.iter().position(|old| *old.interface() == interface) {
+        for interface in &chosen {
+            // A bridge that is chosen itself has a membership of its own.
+            let bridge =
+                scan.bridge_of(interface).filter(|it| chosen.iter().all(|by| by.index != it.index));
+            let is_same = |old: &Membership| old.interface() == interface && old.bridge() == bridge;
+            let membership = match old.iter().position(is_same) {
                 Some(index) => old.swap_remove(index),
-                None => Membership::new(self.target.ip(), interface),
+                None => Membership::new(self.target.ip(), interface.clone(), bridge.cloned()),
             };
             self.memberships.push(membership);
         }

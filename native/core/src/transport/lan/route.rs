@@ -72,7 +72,7 @@ fn may_be_tunnel(index: u32, addresses: &[ScannedAddress]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::fake::{FakeNetwork, PORT, interface, through};
+    use crate::model::fake::{FakeNetwork, PORT, interface, link, through};
 
     const ETH0: u32 = 2;
     const ETH1: u32 = 3;
@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn a_route_of_its_own_confines_the_group_to_what_may_be_a_tunnel() {
         for index in [TUNNEL, ONLY_IPV6, UNLISTED] {
-            let confined = Route::Confined(Link { index, name: format!("if{index}"), is_up: true });
+            let confined = Route::Confined(link(index));
             assert_eq!(look_up(host(through(index), Some(ETH0))), confined);
             assert_eq!(look_up(host(through(index), None)), confined);
             assert_eq!(look_up(host(through(index), Some(index))), Route::Open { index });

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
 use super::route::Route;
-use crate::model::{Fault, InterfaceAddress, Network, ScanStep, ScannedAddress};
+use crate::model::{Fault, InterfaceAddress, Link, Network, ScanStep, ScannedAddress};
 
 #[derive(Default)]
 pub(crate) struct Scan {
@@ -65,10 +65,33 @@ impl Scan {
     }
 
     pub(crate) fn interface_name(&self, index: Option<u32>) -> Option<String> {
+        let listed = self.interface(index).map(|found| &found.name);
+        listed.or_else(|| Some(&self.confined_to(index?)?.name)).cloned()
+    }
+
+    /// The source address of the packets that leave by this interface, if it is known. An interface
+    /// without an address borrows that of its bridge, or else that of its route.
+    pub(crate) fn source_on(&self, interface: &InterfaceAddress) -> Option<IpAddr> {
+        if !interface.address.is_unspecified() {
+            return Some(interface.address);
+        }
+        let of_bridge = self.bridge_of(interface).map(|bridge| bridge.address);
+        of_bridge.or(self.confined_to(interface.index)?.source)
+    }
+
+    /// The bridge of which this interface is a port, if the route confines the group to that port,
+    /// and the port has no address.
+    pub(super) fn bridge_of(&self, port: &InterfaceAddress) -> Option<&InterfaceAddress> {
+        let index =
+            self.confined_to(port.index)?.bridge.filter(|_| port.address.is_unspecified())?;
+        self.all().find(|found| found.index == index && found.address.is_ipv4())
+    }
+
+    /// What the route says about this interface, which the list lacks if it has no address.
+    fn confined_to(&self, index: u32) -> Option<&Link> {
         match &self.route {
-            // That interface may have no address, and the list then lacks it.
-            Route::Confined(link) if index == Some(link.index) => Some(link.name.clone()),
-            _ => self.interface(index).map(|found| found.name.clone()),
+            Route::Confined(link) if link.index == index => Some(link),
+            _ => None,
         }
     }
 

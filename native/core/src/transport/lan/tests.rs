@@ -1,8 +1,8 @@
 use super::*;
 use crate::{
     alerts::Alerts,
-    model::fake::{FakeNetwork, GROUP, PORT, interface, limit, meta, through},
-    model::{InterfaceSelection, InterfaceSelector, Silence},
+    model::fake::{FakeNetwork, GROUP, PORT, interface, limit, link, meta, through},
+    model::{InterfaceSelection, InterfaceSelector, Link, RouteLookup, Silence},
 };
 
 /// The `Lan` under test, with a fake network and the alerts that filter its events.
@@ -145,6 +145,24 @@ fn a_tunnel_that_only_has_the_route_to_the_group_is_the_only_interface() {
         host.network.multicast_route = None;
         assert_eq!(host.scan(8, &found[..1], default_route), ["leave on if9", "join on eth0"]);
     }
+}
+
+#[test]
+fn an_interface_without_an_address_follows_its_bridge_for_listening_and_for_its_source() {
+    let mut host = Host::new(InterfaceSelection::Routed);
+    let found = [eth0(), interface("br0", 3, [10, 1, 0, 1])];
+    let mut scan = |s, bridge| {
+        let port = Link { source: Some(eth0().address), bridge, ..link(9) };
+        host.network.multicast_route = Some(RouteLookup::Link(port));
+        let calls = host.scan(s, &found, found.first());
+        let sources = host.lan.joined().map(|by| host.lan.scan().source_on(by));
+        (calls.join(", "), sources.flatten().collect::<Vec<_>>())
+    };
+    let [of_route, of_bridge] = found.clone().map(|it| vec![it.address]);
+
+    assert_eq!(scan(0, None), ("join on if9".into(), of_route.clone()));
+    assert_eq!(scan(2, Some(3)), ("leave on if9, join on if9, join on br0".into(), of_bridge));
+    assert_eq!(scan(4, None), ("leave on if9, leave on br0, join on if9".into(), of_route));
 }
 
 #[test]

@@ -73,7 +73,8 @@ impl Network for Wire {
     }
 
     fn route(&mut self, _: SocketAddrV4) -> Result<RouteLookup, SystemError> {
-        Ok(RouteLookup::Link(Link { index: ROUTED, name: format!("if{ROUTED}"), is_up: true }))
+        let name = format!("if{ROUTED}");
+        Ok(RouteLookup::Link(Link { index: ROUTED, name, is_up: true, ..Link::default() }))
     }
 
     fn join(&mut self, _: IpAddr, _: &InterfaceAddress) -> Result<(), JoinError> {

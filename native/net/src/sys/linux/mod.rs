@@ -74,12 +74,7 @@ pub(super) fn join_v4(
     group: &Ipv4Addr,
     interface: &InterfaceAddress,
 ) -> io::Result<()> {
-    socket.join_multicast_v4_n(group, &selector(interface))?;
-    if let Some(bridge) = bridge(interface) {
-        // This fails if the socket is a member there already.
-        let _ = socket.join_multicast_v4_n(group, &bridge);
-    }
-    Ok(())
+    socket.join_multicast_v4_n(group, &selector(interface))
 }
 
 pub(super) fn leave_v4(
@@ -87,19 +82,7 @@ pub(super) fn leave_v4(
     group: &Ipv4Addr,
     interface: &InterfaceAddress,
 ) -> io::Result<()> {
-    if let Some(bridge) = bridge(interface) {
-        let _ = socket.leave_multicast_v4_n(group, &bridge);
-    }
     socket.leave_multicast_v4_n(group, &selector(interface))
-}
-
-/// An interface without an address may be a bridge's port. It can send, but the bridge takes all
-/// packets that arrive there. So the socket has to be a member on the bridge too, to hear them.
-fn bridge(interface: &InterfaceAddress) -> Option<InterfaceIndexOrAddress> {
-    if !interface.address.is_unspecified() {
-        return None;
-    }
-    netlink::master(interface.index).map(InterfaceIndexOrAddress::Index)
 }
 
 /// Identifies an interface by its index, or by its address if the index is 0. That happens when the

@@ -55,23 +55,25 @@ pub(crate) fn route(target: Ipv4Addr) -> Option<Link> {
         &target.octets(),
     ];
     let route = ask(libc::RTM_GETROUTE, &request.concat())?;
-    let index = number(attribute(route.get(RTMSG..)?, libc::RTA_OIF)?)?;
-
-    let link = ask_link(index)?;
-    let name = attribute(link.get(IFINFOMSG..)?, libc::IFLA_IFNAME)?;
-    let name = CStr::from_bytes_until_nul(name).ok()?.to_string_lossy().into_owned();
-    let flags = number(link.get(8..)?)?; // ifinfomsg: ifi_flags
-    Some(Link { index, name, is_up: flags & libc::IFF_RUNNING.cast_unsigned() != 0 })
+    let attributes = route.get(RTMSG..)?;
+    let index = attribute(attributes, libc::RTA_OIF).and_then(number)?;
+    let source = attribute(attributes, libc::RTA_PREFSRC).and_then(<[u8]>::first_chunk::<4>);
+    link(index, source.copied().map(IpAddr::from))
 }
 
-/// The index of the bridge or the bond of which this interface is a port.
-pub(super) fn master(index: u32) -> Option<u32> {
-    number(attribute(ask_link(index)?.get(IFINFOMSG..)?, libc::IFLA_MASTER)?)
-}
-
-fn ask_link(index: u32) -> Option<Vec<u8>> {
+fn link(index: u32, source: Option<IpAddr>) -> Option<Link> {
     let ifinfomsg = [&[0; 4][..], &index.to_ne_bytes(), &[0; 8]];
-    ask(libc::RTM_GETLINK, &ifinfomsg.concat())
+    let link = ask(libc::RTM_GETLINK, &ifinfomsg.concat())?;
+    let flags = link.get(8..).and_then(number)?; // ifinfomsg: ifi_flags
+    let attributes = link.get(IFINFOMSG..)?;
+    let name = CStr::from_bytes_until_nul(attribute(attributes, libc::IFLA_IFNAME)?).ok()?;
+    Some(Link {
+        index,
+        name: name.to_string_lossy().into_owned(),
+        is_up: flags & libc::IFF_RUNNING.cast_unsigned() != 0,
+        source,
+        bridge: attribute(attributes, libc::IFLA_MASTER).and_then(number),
+    })
 }
 
 /// Returns the reply without its `nlmsghdr`, unless it is an error.
