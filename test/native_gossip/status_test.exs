@@ -289,7 +289,6 @@ defmodule NativeGossip.StatusTest do
     end
   end
 
-  # It may be recorded, and sent from anywhere.
   test "each entry of secret has a count, and a published one its own warning", %{port: port} do
     start(port, secret: ["somepassword", "somepassword"])
     assert NativeGossip.readiness(:lan).signed == [0, 0]
@@ -301,6 +300,7 @@ defmodule NativeGossip.StatusTest do
     assert Enum.count(NativeGossip.status(:lan).findings, &(&1.code == :unknown_option)) == 32
   end
 
+  # A heartbeat that arrives after a newer one may be a recording, which anyone can send.
   test "a heartbeat that was overtaken does not say where its peer is", %{port: port} = context do
     strategy = start(port)
     {:ok, elsewhere} = :gen_udp.open(0, [:binary])

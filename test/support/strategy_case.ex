@@ -157,7 +157,7 @@ defmodule NativeGossip.Test.StrategyCase do
     :ok = :gen_udp.send(context.socket, {127, 0, 0, 1}, context.port, packet)
   end
 
-  # Its own heartbeats come when they come.
+  # Leaves out the counters that the strategy's own heartbeats and dials change at random times.
   defp counted(strategy) do
     strategy |> NativeGossip.counters() |> Map.drop([:sent, :received, :echoed, :announced])
   end

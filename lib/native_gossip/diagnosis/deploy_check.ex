@@ -109,8 +109,9 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
     end
   end
 
-  # Nodes that share a host find each other without the secret, so they look joined. While a
-  # secret is being added, the old child runs beside a new one that has it.
+  # A child whose secret was forgotten still finds the nodes on its own host, so it would pass the
+  # other checks. That is only accepted if another topology has a secret: to add one node by node,
+  # users run the old child beside a new one.
   defp missing_secret(%{status: status}) do
     finding = Enum.find(status.findings, &match?(%{code: :local_only, level: :warning}, &1))
 

@@ -30,7 +30,8 @@ defmodule NativeGossip.Strategy.MalformedPacketsTest do
     assert_alone_taken(context, strategy, signed())
   end
 
-  # The vectors speak of what is in a packet; one longer than a frame is not looked into.
+  # A vector names the refusal that its content earns. But a packet of over 1500 bytes is refused
+  # for its length, before it is read.
   defp refusal(packet, _reject) when byte_size(packet) > 1500, do: :over_limit
   defp refusal(_packet, reject), do: String.to_existing_atom(reject)
 

@@ -122,7 +122,8 @@ defmodule NativeGossip.Strategy.SentHeartbeatsTest do
     refute_receive {:packet, _}, 1_000
   end
 
-  # All heartbeats of a node that leaves with the flag, until none came for three seconds.
+  # Collects heartbeats until none has come for three seconds, and returns them from the first
+  # goodbye on.
   defp last_words(read) do
     receive do
       {:packet, packet} ->

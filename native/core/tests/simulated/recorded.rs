@@ -267,7 +267,9 @@ fn a_withheld_heartbeat_of_a_node_with_a_right_clock_is_refused_after_two_minute
     let mut before = Machine::new("me@here", required(), &[(2, "10.0.0.1")]);
     peer.hear("10.0.0.1", GROUP, &before.next_heartbeat());
     peer.node.report(at(peer.now), &name("me@here"), Report::Watched);
-    // We reboot unnoticed, so the peer mentions us.
+    // This node restarts while the peer still counts it as connected. The peer's heartbeats then
+    // mention its new incarnation, which must not make old ones count as fresh. The misspelt name
+    // only seeds another incarnation.
     let mut me = Machine::new("em@here", required(), &[(2, "10.0.0.1")]);
     me.node.set_identity(at(secs(0)), Some(name("me@here")));
     peer.hear("10.0.0.1", GROUP, &me.next_heartbeat());
