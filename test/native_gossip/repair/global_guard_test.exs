@@ -332,20 +332,20 @@ defmodule NativeGossip.Repair.GlobalGuardTest.WhichLocks do
 
   alias NativeGossip.Repair.NameExchange
 
-  # Node a has forgotten b, and one of the nodes holds a lock. Returns the result of a's repair.
-  defp repair(epmd, holder, places) do
+  # Node a has forgotten b.
+  setup %{epmd: epmd} do
     [a, b, c] = beams = for name <- ~w(a b c), do: start(epmd, name)
-    named = %{a: a, b: b, c: c}
     Enum.each([b, c], &connect(a, &1))
     await_sync(beams)
     forget(a, b)
-    lock(named[holder], :resource, Enum.map(places, &named[&1].name))
 
     side = Beam.call(a, NameExchange, :sides, [])[b.name]
     {:stalled, stall} = Beam.call(a, NameExchange, :progress, [b.name, side, nil])
-    restart = fn -> Beam.call(a, NameExchange, :restart, [b.name, stall]) end
-    Await.until("it has decided", restart, &(&1 != :postponed))
+    %{a: a, b: b, c: c, stall: stall}
   end
+
+  defp repair(%{a: a, b: b, stall: stall}),
+    do: Beam.call(a, NameExchange, :restart, [b.name, stall])
 
   for {holder, places, result} <- [
         {:a, [:a, :b], :locked},
@@ -355,9 +355,40 @@ defmodule NativeGossip.Repair.GlobalGuardTest.WhichLocks do
         {:c, [:a, :b], :restarted}
       ] do
     test "a repair of a and b is #{result} if #{holder} holds a lock on #{inspect(places)}",
-         %{epmd: epmd} do
-      assert repair(epmd, unquote(holder), unquote(places)) == unquote(result)
+         context do
+      lock(context[unquote(holder)], :resource, Enum.map(unquote(places), &context[&1].name))
+      outcome = Await.until("it has decided", fn -> repair(context) end, &(&1 != :postponed))
+      assert outcome == unquote(result)
     end
+  end
+
+  test "a repair that waits for a lock needs no answer from a third node", context do
+    lock(context.a, :resource)
+    :ok = Beam.call(context.c, :sys, :suspend, [:global_name_server])
+    assert repair(context) == :locked
+  end
+
+  test "a lock that is taken while the repair waits for global's own is seen", context do
+    repair = """
+    alias NativeGossip.Repair.NameExchange
+    true = :global.set_lock({:global, self()}, [node()])
+    task = Task.async(NameExchange, :restart, [peer, stall])
+
+    # It takes its own lock after the first look.
+    Enum.find(Stream.interval(1), fn _tick ->
+      :ets.member(:global_locks, NameExchange) or not Process.alive?(task.pid)
+    end)
+
+    true = :global.set_lock({:resource, self()}, [peer])
+    true = :global.del_lock({:global, self()}, [node()])
+    outcome = Task.await(task, :infinity)
+    true = :global.del_lock({:resource, self()}, [peer])
+    outcome
+    """
+
+    binding = [peer: context.b.name, stall: context.stall]
+    outcome = fn -> elem(Beam.call(context.a, Code, :eval_string, [repair, binding]), 0) end
+    assert Await.until("it has decided", outcome, &(&1 != :postponed)) == :locked
   end
 end
 
