@@ -126,7 +126,7 @@ impl Known {
 
 /// False for a link-local address. A host makes those up by itself, for example while it waits for
 /// its DHCP lease.
-fn is_assigned(address: IpAddr) -> bool {
+pub(super) fn is_assigned(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(address) => !address.is_link_local(),
         IpAddr::V6(address) => !address.is_unicast_link_local(),

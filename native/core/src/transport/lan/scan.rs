@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
-use super::route::Route;
+use super::{moves::is_assigned, route::Route};
 use crate::model::{Fault, InterfaceAddress, Link, Network, ScanStep, ScannedAddress};
 
 #[derive(Default)]
@@ -80,11 +80,13 @@ impl Scan {
     }
 
     /// The bridge of which this interface is a port, if the route confines the group to that port,
-    /// and the port has no address.
-    pub(super) fn bridge_of(&self, port: &InterfaceAddress) -> Option<&InterfaceAddress> {
-        let index =
-            self.confined_to(port.index)?.bridge.filter(|_| port.address.is_unspecified())?;
-        self.all().find(|found| found.index == index && found.address.is_ipv4())
+    /// and the port has no address. Of several addresses, this prefers one that isn't link-local,
+    /// and then the route's source.
+    pub(crate) fn bridge_of(&self, port: &InterfaceAddress) -> Option<&InterfaceAddress> {
+        let link = self.confined_to(port.index).filter(|_| port.address.is_unspecified())?;
+        self.all()
+            .filter(|found| Some(found.index) == link.bridge && found.address.is_ipv4())
+            .min_by_key(|found| (!is_assigned(found.address), Some(found.address) != link.source))
     }
 
     /// What the route says about this interface, which the list lacks if it has no address.

@@ -150,7 +150,8 @@ fn a_tunnel_that_only_has_the_route_to_the_group_is_the_only_interface() {
 #[test]
 fn an_interface_without_an_address_follows_its_bridge_for_listening_and_for_its_source() {
     let mut host = Host::new(InterfaceSelection::Routed);
-    let found = [eth0(), interface("br0", 3, [10, 1, 0, 1])];
+    let bridge = |address: [u8; 4]| interface("br0", 3, address);
+    let found = [eth0(), bridge([169, 254, 7, 7]), bridge([10, 1, 0, 1])];
     let mut scan = |s, bridge| {
         let port = Link { source: Some(eth0().address), bridge, ..link(9) };
         host.network.multicast_route = Some(RouteLookup::Link(port));
@@ -158,7 +159,7 @@ fn an_interface_without_an_address_follows_its_bridge_for_listening_and_for_its_
         let sources = host.lan.joined().map(|by| host.lan.scan().source_on(by));
         (calls.join(", "), sources.flatten().collect::<Vec<_>>())
     };
-    let [of_route, of_bridge] = found.clone().map(|it| vec![it.address]);
+    let [of_route, _link_local, of_bridge] = found.clone().map(|it| vec![it.address]);
 
     assert_eq!(scan(0, None), ("join on if9".into(), of_route.clone()));
     assert_eq!(scan(2, Some(3)), ("leave on if9, join on if9, join on br0".into(), of_bridge));
