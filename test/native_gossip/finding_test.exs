@@ -187,6 +187,11 @@ defmodule NativeGossip.FindingTest do
       refute fix =~ "address"
     end
 
+    short = %{result(:name_loopback, shared ++ [ours: :a@b]) | node: :b@b}
+
+    for setup <- [%Setup{}, %Setup{secret?: true}],
+        do: assert(Probe.finding(short, setup).fix =~ ~r/each host a name.*resolve: true/)
+
     for other <- [[ours: :"a@a.lan"], [heard_from: {127, 0, 0, 1}], [heard_from: nil]] do
       refute Probe.finding(result(:name_elsewhere, shared ++ other), %Setup{}).fix =~ "each host"
     end
