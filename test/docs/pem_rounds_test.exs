@@ -23,7 +23,8 @@ defmodule NativeGossip.Docs.PemRoundsTest do
     """,
     kubectl: ~S"""
     case "$1 $2" in
-      get*) echo pod/one ;;
+      "get pods") echo pod/one ;;
+      "get secret") base64 "$HOME/opt/cluster.pem" ;;
       exec*) shift 3; "$@" ;;
       create*) cat "${5#--from-file=}" ;;
       replace*) cat >secret ;;
@@ -63,13 +64,15 @@ defmodule NativeGossip.Docs.PemRoundsTest do
   defp roll_out(folder, platform, round) do
     prepare =
       case platform do
-        "on each host" -> "cp new_pem/#{round}/cluster.pem ."
+        "on each host" -> "cp new_pem/#{round}/cluster.pem .; (#{test_on_host()}) || exit"
         "in Compose" -> "round=$HOME/new_pem/#{round}; cd compose"
         "on Kubernetes" -> "round=$HOME/new_pem/#{round}"
       end
 
     run(folder, "#{prepare}\n" <> block("for each round, #{platform}"))
   end
+
+  defp test_on_host, do: block("for each round, first on all hosts")
 
   defp assert_refused(folder, platform, round) do
     installed = fn -> Shell.run(folder, "cat opt/cluster.pem compose/cluster.pem restarts") end
@@ -90,6 +93,26 @@ defmodule NativeGossip.Docs.PemRoundsTest do
     assert {_, 0} = make_rounds(folder)
     assert Shell.snapshot(folder) == before
     assert Shell.run!(folder, "stat -c %a new_pem/?/cluster.pem") == "600\n600\n600\n"
+  end
+
+  test "no rounds are made from the last time's new file, or from an unfinished replacement",
+       %{tmp_dir: folder} do
+    make_rounds(folder)
+
+    for {round, error} <- [{3, "isn't new"}, {1, "two certificates"}] do
+      File.cp!("#{folder}/new_pem/#{round}/cluster.pem", "#{folder}/new_pem/old.pem")
+      before = Shell.snapshot(folder)
+      assert {printed, 1} = make_rounds(folder)
+      assert printed =~ error
+      assert Shell.snapshot(folder) == before
+    end
+  end
+
+  test "a host installs no file that wasn't tested", %{tmp_dir: folder} do
+    File.cp!("#{folder}/stale/cluster.pem", "#{folder}/cluster.pem")
+    blocks = test_on_host() <> block("for each round, on each host")
+    assert {_, 1} = run(folder, blocks)
+    refute File.exists?("#{folder}/restarts")
   end
 
   test "the folder of an earlier time isn't reused", %{tmp_dir: folder} do
