@@ -211,12 +211,8 @@ defmodule NativeGossip.OtpTest do
     assert view.(a).exchanges == %{}
     assert Global.owner(a, :singleton) == nil
 
-    # It doesn't wait for the peer, so it can't stop halfway.
     ids = [view.(a).connections[b.name], view.(b).connections[a.name]]
-    :ok = Beam.call(b, :sys, :suspend, [:global_name_server])
-    :ok = global(a, :restart_exchange, [b.name | ids])
-    :ok = Beam.call(b, :sys, :resume, [:global_name_server])
-
+    assert global(a, :restart_exchange, [b.name | ids]) == :ok
     Global.await_sync([a, b])
     assert Global.owner(a, :singleton) == b.name
 
@@ -237,18 +233,69 @@ defmodule NativeGossip.OtpTest do
     assert Await.until("it is taken", locks, &match?([{^resource, ^requester, _}], &1))
   end
 
-  test "a lock counts although its request still waits in global's mailbox", context do
-    a = start(context, "a")
+  describe "the restart of an exchange" do
+    setup context do
+      [a, b] = beams = Enum.map(~w(a b), &start(context, &1))
+      assert connect(a, b)
+      Global.await_sync(beams)
 
-    locks =
-      run(a, """
-      :sys.suspend(:global_name_server)
-      :gen_server.send_request(:global_name_server, {:set_lock, {:resource, self()}})
-      :timer.apply_after(500, :sys, :resume, [:global_name_server])
-      NativeGossip.Otp.Global.locked_resources(node(), node())
-      """)
+      ids =
+        for {one, other} <- [{a, b}, {b, a}],
+            do: global(a, :view, [one.name]).connections[other.name]
 
-    assert locks == [:resource]
+      %{a: a, b: b, ids: ids}
+    end
+
+    test "keeps a lock that global would delete", %{a: a, b: b, ids: ids} do
+      Global.lock(a, :resource)
+      Global.forget(b, a)
+      assert Global.locked(b) == []
+
+      Global.lock(b, :another)
+      assert global(a, :restart_exchange, [b.name | ids]) == :ok
+      Global.await_sync([a, b])
+      assert Global.locked(a) -- [:global] == [:another, :resource]
+    end
+
+    test "releases global's own lock", %{a: a, b: b, ids: ids} do
+      Global.lock(a, :global, [b.name])
+      assert global(a, :restart_exchange, [b.name | ids]) == :ok
+      Await.until("it is released", fn -> Global.locked(b) end, &(&1 == []))
+    end
+
+    test "keeps a lock whose request still waits, and goes on if its caller is killed", context do
+      %{a: a, b: b, ids: ids} = context
+      server = Beam.call(b, Process, :whereis, [:global_name_server])
+      Global.forget(a, b)
+      Global.pause(b, server)
+
+      waiting = fn -> elem(Beam.call(b, Process, :info, [server, :messages]), 1) end
+      Beam.call(a, Kernel, :spawn, [Global, :hold_lock, [:resource, [b.name]]])
+      caller = Beam.call(a, Kernel, :spawn, [Otp.Global, :restart_exchange, [b.name | ids]])
+
+      Await.until("both requests wait", waiting, fn messages ->
+        Enum.all?([:"$gen_call", :system], &List.keymember?(messages, &1, 0))
+      end)
+
+      Beam.call(a, Process, :exit, [caller, :kill])
+      Global.release(b)
+
+      Await.until(
+        "it is repaired",
+        fn -> global(a, :view, [a.name]).exchanges end,
+        &(&1 == %{b.name => :done})
+      )
+
+      assert :resource in Global.locked(b)
+    end
+
+    test "fails for an earlier connection, and changes nothing", %{a: a, b: b, ids: [here, there]} do
+      for ids <- [[here - 1, there], [here, there - 1]] do
+        assert global(a, :restart_exchange, [b.name | ids]) == :error
+        assert global(a, :view, [a.name]).exchanges == %{b.name => :done}
+        assert global(a, :view, [b.name]).exchanges == %{a.name => :done}
+      end
+    end
   end
 
   test "no question about global dials a node", context do
@@ -258,7 +305,7 @@ defmodule NativeGossip.OtpTest do
     assert Enum.empty?(global(a, :names, [b.name, [b.name]]))
     assert global(a, :peers, [b.name]) == []
     assert global(a, :ping, [a.name, b.name]) == :ok
-    assert global(a, :restart_exchange, [b.name, nil, nil]) == :ok
+    assert global(a, :restart_exchange, [b.name, nil, nil]) == :error
     assert global(a, :view, [a.name]).exchanges == %{}
     assert Beam.connected(a) == []
   end

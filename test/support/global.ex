@@ -15,6 +15,27 @@ defmodule NativeGossip.Test.Global do
   @spec connect(Beam.t(), Beam.t()) :: true
   def connect(from, to), do: true = Beam.call(from, Node, :connect, [to.name])
 
+  @doc "Stops this library on a node, and removes its code. Only the tests' helpers stay."
+  @spec remove_library(Beam.t()) :: :ok
+  def remove_library(beam) do
+    :ok = Beam.call(beam, Application, :stop, [:native_gossip])
+    {:module, _} = Beam.call(beam, :code, :ensure_loaded, [__MODULE__])
+
+    for module <- Application.spec(:native_gossip, :modules),
+        not String.starts_with?(inspect(module), ["NativeGossip.Dev.", "NativeGossip.Test."]),
+        do: Beam.call(beam, :code, :delete, [module])
+
+    others =
+      Enum.reject(Beam.call(beam, :code, :get_path, []), &("#{&1}" =~ "native_gossip/ebin"))
+
+    true = Beam.call(beam, :code, :set_path, [others])
+
+    # The code server falls back to this path, which has the folders of `-pa`.
+    :ok = Beam.call(beam, :erl_prim_loader, :set_path, [others])
+    {:error, :nofile} = Beam.call(beam, :code, :ensure_loaded, [NativeGossip.Otp.Global])
+    :ok
+  end
+
   @doc "Registers a new process of the node under a global name."
   @spec register(Beam.t(), name :: term, resolve) :: :yes | :no
   def register(beam, name, resolve \\ &:global.random_exit_name/3) do
@@ -94,6 +115,39 @@ defmodule NativeGossip.Test.Global do
   @spec change_layout(Beam.t()) :: :ok
   def change_layout(beam), do: intercept(beam, {__MODULE__, :proxy, []})
 
+  @doc "Adds a row to one of the tables of a node's `global`, which only that server may write."
+  @spec insert_row(Beam.t(), table :: atom, tuple) :: :ok
+  def insert_row(beam, table, row) do
+    insert = fn state -> tap(state, fn _state -> :ets.insert(table, row) end) end
+    _state = Beam.call(beam, :sys, :replace_state, [:global_name_server, insert])
+    :ok
+  end
+
+  @doc """
+  Fills a node up to `count` processes, which end when the returned one is killed. A full node
+  takes no calls, so `caller` does this over its connection.
+  """
+  @spec fill_processes(caller :: Beam.t(), Beam.t(), count :: pos_integer) :: pid
+  def fill_processes(caller, beam, count),
+    do: Beam.call(caller, __MODULE__, :start_filler, [beam.name, count])
+
+  @doc false
+  @spec start_filler(node, pos_integer) :: pid
+  def start_filler(node, count) do
+    filler = Node.spawn(node, __MODULE__, :fill, [self(), count])
+    receive do: ({:filled, ^filler} -> filler)
+  end
+
+  @doc false
+  @spec fill(pid, pos_integer) :: no_return
+  def fill(caller, count) do
+    for _ <- (:erlang.system_info(:process_count) + 1)..count//1,
+        do: spawn_link(Process, :sleep, [:infinity])
+
+    send(caller, {:filled, self()})
+    Process.sleep(:infinity)
+  end
+
   @doc """
   Starts a process that gets the messages for a node's `global`. Its first argument is the real
   server.
@@ -142,11 +196,14 @@ defmodule NativeGossip.Test.Global do
   """
   @spec lock(Beam.t(), resource :: term, [node] | nil) :: :ok
   def lock(beam, resource \\ :global, nodes \\ nil) do
-    nodes = nodes || [beam.name | Beam.connected(beam)]
-    _holder = Beam.call(beam, Kernel, :spawn, [__MODULE__, :hold_lock, [resource, nodes]])
-    holder = fn -> Beam.call(beam, Process, :whereis, [__MODULE__]) end
-    _pid = Await.until("it has the lock", holder, & &1)
-    :ok
+    start_blocker(beam, :hold_lock, [resource, nodes || [beam.name | Beam.connected(beam)]])
+  end
+
+  @doc "The resources that are locked on a node, in order."
+  @spec locked(Beam.t()) :: [term]
+  def locked(beam) do
+    locks = Beam.call(beam, :ets, :tab2list, [:global_locks])
+    Enum.sort(for {resource, _requester, _holders} <- locks, do: resource)
   end
 
   @doc false
@@ -160,9 +217,27 @@ defmodule NativeGossip.Test.Global do
     first
   end
 
-  @doc "Lets the node's lock holder or `slow_resolve/3` go on, if it has one."
+  @doc "Stops a process until `release/1`. Unlike with `:sys.suspend/1`, it reads no message."
+  @spec pause(Beam.t(), pid) :: :ok
+  def pause(beam, pid), do: start_blocker(beam, :hold_still, [pid])
+
+  @doc false
+  @spec hold_still(pid) :: term
+  def hold_still(pid) do
+    true = :erlang.suspend_process(pid)
+    block()
+  end
+
+  @doc "Lets `lock/3`, `pause/2` or `slow_resolve/3` go on, if one of them waits on the node."
   @spec release(Beam.t()) :: term
   def release(beam), do: Beam.call(beam, GenServer, :cast, [__MODULE__, :release])
+
+  defp start_blocker(beam, function, arguments) do
+    _pid = Beam.call(beam, Kernel, :spawn, [__MODULE__, function, arguments])
+    blocker = fn -> Beam.call(beam, Process, :whereis, [__MODULE__]) end
+    _pid = Await.until("#{function} has begun", blocker, & &1)
+    :ok
+  end
 
   defp block do
     Process.register(self(), __MODULE__)

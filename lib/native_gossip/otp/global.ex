@@ -46,6 +46,61 @@ defmodule NativeGossip.Otp.Global do
   # The version of `global`'s protocol that this module was written for.
   @protocol 8
 
+  # `global` starts a process for each exchange of names, and stops its node if it can't. So an
+  # exchange is only restarted while a node uses less than this share of its process limit.
+  @process_share 0.9
+
+  # Makes `global` forget the node `Other` and its names, but not the locks that its processes
+  # hold here. It is Erlang for `:erl_eval`, because a peer may lack this library, or have another
+  # release of OTP.
+  #
+  # `group_nodedown` deletes each name and lock whose monitor is in `global_node_resources`. So
+  # the locks' monitors are first taken out of that table, except for those of `global`'s own
+  # lock. They still release a lock when its holder or the connection ends. Setting the locks
+  # again afterwards wouldn't do: their new monitors dial, so a lock could outlive a cut.
+  #
+  # The function runs inside `global`, so no request for a lock can come in between. `:sys`
+  # catches its errors, but a table that is left inconsistent would crash `global` later, and stop
+  # the node. So all that can fail comes before the first change, and the `Step` `check` stops
+  # there.
+  {:ok, tokens, _end} =
+    :erl_scan.string(~C"""
+    begin
+      sys:replace_state(global_name_server, fun(State) ->
+        true = Id == maps:get({connection_id, Other}, element(3, State), not_connected),
+
+        Shapes = [{{'$1', '$2'}, [{is_atom, '$1'}, {is_map, '$2'}], [true]},
+                  {{'$1', '$2'}, [{is_reference, '$1'}, {is_atom, '$2'}], [true]}],
+        Size = ets:info(global_node_resources, size),
+        Size = ets:select_count(global_node_resources, Shapes),
+
+        HoldersOf = fun({global, _Requester, _Holders}) -> [];
+                       ({_Resource, _Requester, Holders}) -> Holders
+                    end,
+        IfOfOther = fun({Pid, Monitor}) when is_pid(Pid), is_reference(Monitor) ->
+                      node(Pid) == Other andalso {true, Monitor}
+                    end,
+        Kept = lists:filtermap(IfOfOther, lists:flatmap(HoldersOf, ets:tab2list(global_locks))),
+        Rest = [{Node, maps:without(Kept, Monitors)}
+                || {Node, Monitors} <- ets:lookup(global_node_resources, Other)],
+
+        case Step of
+          check ->
+            State;
+          forget ->
+            [ets:delete(global_node_resources, Monitor) || Monitor <- Kept],
+            ets:insert(global_node_resources, Rest),
+            {noreply, Forgotten} = global:handle_info({group_nodedown, Other, Id}, State),
+            Forgotten
+        end
+      end, infinity),
+      ok
+    end.
+    """)
+
+  {:ok, [forget]} = :erl_parse.parse_exprs(tokens)
+  @forget forget
+
   @doc """
   Whether `global` counts this node as part of the cluster. If a dial to it fails, `global` cuts
   other connections. Returns false if `global` is blocked or far behind.
@@ -106,28 +161,30 @@ defmodule NativeGossip.Otp.Global do
 
   @doc """
   Reads the state of a node's `global`. Returns nil if that node doesn't exchange names (see
-  `takes_part?/1`), or if its OTP release stores the state differently.
+  `takes_part?/1`), or if its OTP release stores the state differently. Returns `:full` if it is
+  another node, and can't answer because it is at its process limit.
   """
-  @spec view(node, owners :: [node]) :: view | nil
-  def view(node, owners \\ []) do
+  @spec view(node, owners :: [node]) :: view | :full | nil
+  def view(node, owners \\ []), do: or_else(nil, fn -> read_view(node, owners) end)
+
+  defp read_view(node, owners) do
     questions = [protocol(), {:global_group, :group_configured, []}, {:global, :info, []}]
+    [@protocol, false = _groups?, state | counts] = ask(node, questions ++ counting(owners))
 
-    or_else(nil, fn ->
-      [@protocol, false = _groups?, state | counts] = ask(node, questions ++ counting(owners))
+    {:state, {:conf, true = _connect_all, _}, %{} = known, synced, resolvers, _, _, locker, _, _,
+     _} = state
 
-      {:state, {:conf, true = _connect_all, _}, %{} = known, synced, resolvers, _, _, locker, _,
-       _, _} = state
+    working = Map.new(resolvers, fn {other, _tag, _resolver} -> {other, :working} end)
+    done = for other <- synced, is_map_key(known, other), into: %{}, do: {other, :done}
 
-      working = Map.new(resolvers, fn {other, _tag, _resolver} -> {other, :working} end)
-      done = for other <- synced, is_map_key(known, other), into: %{}, do: {other, :done}
-
-      %{
-        exchanges: Map.merge(working, done),
-        connections: for({{:connection_id, other}, id} <- known, into: %{}, do: {other, id}),
-        locker: locker,
-        counts: counts
-      }
-    end)
+    %{
+      exchanges: Map.merge(working, done),
+      connections: for({{:connection_id, other}, id} <- known, into: %{}, do: {other, id}),
+      locker: locker,
+      counts: counts
+    }
+  catch
+    :error, {:erpc, :system_limit} -> :full
   end
 
   @doc """
@@ -205,23 +262,6 @@ defmodule NativeGossip.Otp.Global do
     end)
   end
 
-  @doc """
-  The resources that processes of the node `holder` have locked on `node`. The table is only read
-  after that node's `global` has handled the requests in its mailbox. Otherwise a lock that is
-  just being taken would be overlooked on a busy node.
-  """
-  @spec locked_resources(node, holder :: node) :: [term]
-  def locked_resources(node, holder) do
-    or_else([], fn ->
-      [@protocol, table] = ask(node, [protocol(), {:ets, :tab2list, [:global_locks]}])
-
-      for {resource, _requester, holders} <- table,
-          {pid, _monitor} <- holders,
-          node(pid) == holder,
-          do: resource
-    end)
-  end
-
   @doc "Whether a locker surely isn't in an exchange."
   @spec idle?(locker :: pid) :: boolean
   def idle?(locker) do
@@ -241,30 +281,58 @@ defmodule NativeGossip.Otp.Global do
     :ok
   end
 
+  @doc "Whether a node is far enough from its process limit for an exchange of names."
+  @spec has_room?(node) :: boolean
+  def has_room?(node) do
+    questions = for item <- [:process_count, :process_limit], do: {:erlang, :system_info, [item]}
+
+    or_else(false, fn ->
+      [count, limit] = ask(node, questions)
+      count < limit * @process_share
+    end)
+  end
+
   @doc """
   Makes `global` on this node and on a peer forget each other, and exchange their names again.
-  This sends the messages with which `global_group` removes a connected node from the group and
-  adds it again. `global` ignores such a message unless it carries the ID that this `global` has
-  for the connection.
-  """
-  @spec restart_exchange(peer :: node, id_here :: integer | nil, id_there :: integer | nil) :: :ok
-  def restart_exchange(peer, id_here, id_there) do
-    # Each node has to forget the other before the other restarts the exchange, and the order of
-    # these messages ensures that. After a failed dial, `global` has also forgotten the
-    # connection's ID, and expects `:not_connected` instead.
-    restart = fn ->
-      for change <- [:group_nodedown, :group_nodeup] do
-        message = {change, node(), id_there || :not_connected}
+  Both keep all locks but `global`'s own. This uses the messages with which `global_group` removes
+  a connected node from the group and adds it again.
 
-        with :ok <- Process.send({@server, peer}, message, [:noconnect]) do
-          send(@server, {change, peer, id_here || :not_connected})
-        end
-      end
-    end
+  The IDs are those that each `global` has for the connection. The result is `:error` if one is
+  out of date, if a node has no room for the exchange, or if its tables have an unknown shape.
+  Both nodes are checked before either is changed.
+  """
+  @spec restart_exchange(peer :: node, id_here :: integer | nil, id_there :: integer | nil) ::
+          :ok | :error
+  def restart_exchange(peer, id_here, id_there) do
+    # After a failed dial, `global` has also forgotten the connection's ID, and expects
+    # `:not_connected` instead.
+    ends = [{peer, node(), id_there || :not_connected}, {node(), peer, id_here || :not_connected}]
 
     # Stopping halfway would leave the two apart, so this runs on even if the caller is killed.
-    {_pid, monitor} = spawn_monitor(restart)
-    receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
+    {_pid, monitor} =
+      spawn_monitor(fn -> or_else(nil, fn -> restart(ends) end) || exit(:error) end)
+
+    receive do
+      {:DOWN, ^monitor, _, _, :normal} -> :ok
+      {:DOWN, ^monitor, _, _, _failed} -> :error
+    end
+  end
+
+  defp restart(ends) do
+    Enum.each(ends, &evaluate(:check, &1))
+    true = Enum.all?(ends, fn {node, _other, _id} -> has_room?(node) end)
+
+    # Each node has to forget the other before the other restarts the exchange.
+    Enum.each(ends, &evaluate(:forget, &1))
+
+    Enum.each(ends, fn {node, other, id} ->
+      :ok = Process.send({@server, node}, {:group_nodeup, other, id}, [:noconnect])
+    end)
+  end
+
+  defp evaluate(step, {node, other, id}) do
+    bindings = :orddict.from_list(Id: id, Other: other, Step: step)
+    [{:value, :ok, _bindings}] = ask(node, [{:erl_eval, :expr, [@forget, bindings]}])
   end
 
   defp protocol, do: {:gen_server, :call, [@server, :get_protocol_version, :infinity]}

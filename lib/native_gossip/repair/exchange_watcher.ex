@@ -20,16 +20,13 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   # other's names for a second. If this many don't help, more won't either.
   @max_repairs 3
 
-  # `same` counts the looks in a row that saw the `stall`. `locked?` is true while the repair of
-  # that stall waits for a lock's release.
+  # `same` counts the looks in a row that saw the `stall`.
   @enforce_keys [:peer, :guard]
-  defstruct @enforce_keys ++
-              [guarded?: false, looks: 0, stall: nil, same: 0, locked?: false, repairs: 0]
+  defstruct @enforce_keys ++ [guarded?: false, looks: 0, stall: nil, same: 0, repairs: 0]
 
   @doc """
   The caller gets `{ExchangeWatcher, pid, peer, :unfinished}` after each look that finds the
-  exchange unfinished, or `:locked` if the repair waits for a lock's release. At the end, it gets
-  the same with `:done`.
+  exchange unfinished. At the end, it gets the same with `:done`.
   """
   @spec start_link(peer :: node) :: pid
   def start_link(peer) do
@@ -67,17 +64,17 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   defp examine(watcher, side) do
     # `progress/2` may wait forever for a peer that doesn't answer. So tell the guard beforehand
     # that the exchange is unfinished.
-    _ = if side.state != :done, do: report_unfinished(watcher)
+    _ = if side.state != :done, do: report(watcher, :unfinished)
 
     case progress(watcher, side) do
       :done ->
         :ok
 
       :working ->
-        watcher |> note(nil) |> report_unfinished() |> watch_again()
+        watcher |> note(nil) |> report(:unfinished) |> watch_again()
 
       {:stalled, stall} ->
-        watcher |> note(stall) |> report_unfinished() |> repair() |> watch_again()
+        watcher |> note(stall) |> report(:unfinished) |> repair() |> watch_again()
     end
   end
 
@@ -109,9 +106,6 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
 
   defp ask(watcher, side), do: NameExchange.progress(watcher.peer, side, watcher.stall)
 
-  defp report_unfinished(watcher),
-    do: report(watcher, if(watcher.locked?, do: :locked, else: :unfinished))
-
   defp report(watcher, news) do
     send(watcher.guard, {__MODULE__, self(), watcher.peer, news})
     watcher
@@ -121,16 +115,14 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
     %{watcher | stall: stall, same: watcher.same + 1}
   end
 
-  defp note(watcher, stall), do: %{watcher | stall: stall, same: 1, locked?: false}
+  defp note(watcher, stall), do: %{watcher | stall: stall, same: 1}
 
   defp repair(watcher) do
-    case due?(watcher) && NameExchange.restart(watcher.peer, watcher.stall) do
-      :restarted ->
-        Reporter.report_global({:global_repaired, %{node: watcher.peer}})
-        %{watcher | stall: nil, locked?: false, repairs: watcher.repairs + 1}
-
-      outcome ->
-        %{watcher | locked?: outcome == :locked}
+    if due?(watcher) and NameExchange.restart(watcher.peer, watcher.stall) == :restarted do
+      Reporter.report_global({:global_repaired, %{node: watcher.peer}})
+      %{watcher | stall: nil, repairs: watcher.repairs + 1}
+    else
+      watcher
     end
   end
 

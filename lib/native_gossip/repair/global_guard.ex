@@ -38,7 +38,6 @@ defmodule NativeGossip.Repair.GlobalGuard do
   # * `watchers`: the `ExchangeWatcher` of each peer that is being watched.
   # * `done`: the connected peers whose watcher has finished.
   # * `unfinished`: when each peer's watcher first reported that the exchange is unfinished.
-  # * `locked`: for those peers, whether the repair waits for a lock's release.
   # * `suspected`: the warnings that the last stuck check found, which the next one has to
   #   confirm. It is nil if no stuck check is scheduled.
   # * `seen`: this node's side of each exchange at the last look.
@@ -52,7 +51,6 @@ defmodule NativeGossip.Repair.GlobalGuard do
             watchers: %{},
             done: %{},
             unfinished: %{},
-            locked: %{},
             suspected: nil
 
   @spec child_spec(term) :: Supervisor.child_spec()
@@ -177,11 +175,10 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   defp note(state, peer, :done), do: %{drop(state, peer) | done: Map.put(state.done, peer, true)}
 
-  defp note(state, peer, news) when news in [:unfinished, :locked] do
+  defp note(state, peer, :unfinished) do
     if state.suspected == nil, do: schedule(:stuck_check, @stuck_check_ms)
     unfinished = Map.put_new(state.unfinished, peer, Clock.now())
-    locked = Map.put(state.locked, peer, news == :locked)
-    %{state | unfinished: unfinished, locked: locked, suspected: state.suspected || []}
+    %{state | unfinished: unfinished, suspected: state.suspected || []}
   end
 
   defp watch(state, peers) do
@@ -203,8 +200,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
     for {_name, %{node: ^peer}} = event <- warnings(), do: :ets.delete(__MODULE__, event)
     if unfinished == %{}, do: :ets.delete_all_objects(__MODULE__)
 
-    state = %{state | watchers: watchers, unfinished: unfinished}
-    %{state | done: Map.delete(state.done, peer), locked: Map.delete(state.locked, peer)}
+    %{state | watchers: watchers, unfinished: unfinished, done: Map.delete(state.done, peer)}
   end
 
   defp stuck_check(state) when state.unfinished == %{}, do: %{state | suspected: nil}
@@ -217,19 +213,19 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   defp warn(state) do
     overdue = for {peer, since} <- state.unfinished, Clock.now() - since >= @overdue_ms, do: peer
-    suspected = suspects(overdue, state.locked)
+    suspected = suspects(overdue)
     publish(Enum.filter(suspected, &(&1 in state.suspected)))
     %{state | suspected: suspected}
   end
 
-  defp suspects([], _locked), do: []
+  defp suspects([]), do: []
 
   # A single node that doesn't answer holds up all exchanges. If there is such a node, the warning
   # names it instead of the overdue peers.
-  defp suspects([peer | _] = overdue, locked) do
+  defp suspects([peer | _] = overdue) do
     case NameExchange.silent(peer) do
-      [] -> Enum.map(overdue, &stuck(&1, silent: false, locked: locked[&1]))
-      silent -> Enum.map(silent, &stuck(&1, silent: true, locked: false))
+      [] -> Enum.map(overdue, &{:global_stuck, %{node: &1, silent: false}})
+      silent -> Enum.map(silent, &{:global_stuck, %{node: &1, silent: true}})
     end
   end
 
@@ -242,8 +238,6 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
     :ok
   end
-
-  defp stuck(node, why), do: {:global_stuck, Enum.into(why, %{node: node})}
 
   defp schedule(message, ms) do
     _timer = Process.send_after(self(), message, ms)

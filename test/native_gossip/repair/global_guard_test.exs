@@ -100,15 +100,20 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Repairs do
         do: refute(Beam.call(beam, :global, :set_lock, [{:resource, :another}, [beam.name], 0]))
   end
 
-  test "the node that forgot needn't have this library", %{epmd: epmd} do
+  test "the node that forgot needn't have this library, and a leader's lock stays", %{epmd: epmd} do
     [ours, plain] = beams = [guard(start(epmd, "a")), start(epmd, "b")]
-    :ok = Beam.call(plain, Application, :stop, [:native_gossip])
+    remove_library(plain)
     connect(ours, plain)
     await_sync(beams)
     :yes = register(ours, :singleton)
 
+    :ok = Beam.call(ours, :sys, :suspend, [NativeGossip.Topology.GlobalGuard])
     forget(plain, ours)
+    lock(ours, :leader)
+    :ok = Beam.call(ours, :sys, :resume, [NativeGossip.Topology.GlobalGuard])
+
     assert await_owner(beams, :singleton) == [ours.name]
+    assert :leader in locked(plain)
   end
 end
 
@@ -298,97 +303,6 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Stuck do
     release(a)
     assert await_owner(beams, :singleton) == [b.name]
     Await.until("it is over", fn -> Lan.warnings(a) end, &(:global_stuck not in &1))
-  end
-end
-
-defmodule NativeGossip.Repair.GlobalGuardTest.HeldLock do
-  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
-
-  for side <- [:guard, :peer] do
-    test "it waits for a lock that the #{side} holds only on the other node", %{epmd: epmd} do
-      [a, b] = beams = for name <- ~w(a b), do: start(epmd, name)
-      [holder, other] = if unquote(side == :guard), do: [a, b], else: [b, a]
-      connect(a, b)
-      await_sync(beams)
-      :yes = register(b, :singleton)
-
-      forget(a, b)
-      lock(holder, :resource, [other.name])
-      guard(a)
-      log = fn -> Enum.join(Lan.lines(a, :warning), "\n") end
-      assert Await.until("it warns", log, &(&1 != "")) =~ ~r/^\[global_stuck\].*permanent lock/
-      assert :global_stuck in Lan.warnings(a)
-      refute Beam.call(other, :global, :set_lock, [{:resource, :another}, [other.name], 0])
-
-      release(holder)
-      assert await_owner(beams, :singleton) == [b.name]
-      Await.until("it is over", fn -> Lan.warnings(a) end, &(:global_stuck not in &1))
-    end
-  end
-end
-
-defmodule NativeGossip.Repair.GlobalGuardTest.WhichLocks do
-  use NativeGossip.Repair.GlobalGuardTest.Case, async: true
-
-  alias NativeGossip.Repair.NameExchange
-
-  # Node a has forgotten b.
-  setup %{epmd: epmd} do
-    [a, b, c] = beams = for name <- ~w(a b c), do: start(epmd, name)
-    Enum.each([b, c], &connect(a, &1))
-    await_sync(beams)
-    forget(a, b)
-
-    side = Beam.call(a, NameExchange, :sides, [])[b.name]
-    {:stalled, stall} = Beam.call(a, NameExchange, :progress, [b.name, side, nil])
-    %{a: a, b: b, c: c, stall: stall}
-  end
-
-  defp repair(%{a: a, b: b, stall: stall}),
-    do: Beam.call(a, NameExchange, :restart, [b.name, stall])
-
-  for {holder, places, result} <- [
-        {:a, [:a, :b], :locked},
-        {:a, [:a, :b, :c], :locked},
-        {:b, [:a, :b, :c], :locked},
-        {:a, [:a, :c], :restarted},
-        {:c, [:a, :b], :restarted}
-      ] do
-    test "a repair of a and b is #{result} if #{holder} holds a lock on #{inspect(places)}",
-         context do
-      lock(context[unquote(holder)], :resource, Enum.map(unquote(places), &context[&1].name))
-      outcome = Await.until("it has decided", fn -> repair(context) end, &(&1 != :postponed))
-      assert outcome == unquote(result)
-    end
-  end
-
-  test "a repair that waits for a lock needs no answer from a third node", context do
-    lock(context.a, :resource)
-    :ok = Beam.call(context.c, :sys, :suspend, [:global_name_server])
-    assert repair(context) == :locked
-  end
-
-  test "a lock that is taken while the repair waits for global's own is seen", context do
-    repair = """
-    alias NativeGossip.Repair.NameExchange
-    true = :global.set_lock({:global, self()}, [node()])
-    task = Task.async(NameExchange, :restart, [peer, stall])
-
-    # It takes its own lock after the first look.
-    Enum.find(Stream.interval(1), fn _tick ->
-      :ets.member(:global_locks, NameExchange) or not Process.alive?(task.pid)
-    end)
-
-    true = :global.set_lock({:resource, self()}, [peer])
-    true = :global.del_lock({:global, self()}, [node()])
-    outcome = Task.await(task, :infinity)
-    true = :global.del_lock({:resource, self()}, [peer])
-    outcome
-    """
-
-    binding = [peer: context.b.name, stall: context.stall]
-    outcome = fn -> elem(Beam.call(context.a, Code, :eval_string, [repair, binding]), 0) end
-    assert Await.until("it has decided", outcome, &(&1 != :postponed)) == :locked
   end
 end
 

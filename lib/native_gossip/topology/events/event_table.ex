@@ -215,10 +215,7 @@ defmodule NativeGossip.Topology.Events.EventTable do
       level: :warning,
       meaning: "an exchange of `global`'s names has waited 20 s for a node",
       fields: @connected,
-      optional: [
-        {:silent, "boolean", "whether the node doesn't answer, and so holds up others"},
-        {:locked, "boolean", "whether the repair waits, because it would release a held lock"}
-      ]
+      optional: [{:silent, "boolean", "whether the node doesn't answer, and so holds up others"}]
     ],
     mnesia_apart: [
       telemetry: [:mnesia, :apart],

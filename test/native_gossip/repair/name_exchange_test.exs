@@ -1,0 +1,126 @@
+defmodule NativeGossip.Repair.NameExchangeTest do
+  @moduledoc """
+  Single repairs, without a guard. Node `a` has forgotten `b`, and repairs that. `b` doesn't have
+  this library.
+  """
+  use ExUnit.Case, async: true
+
+  import NativeGossip.Test.Global
+
+  alias NativeGossip.Dev.{Await, Beam, Epmd}
+  alias NativeGossip.Repair.NameExchange
+
+  @moduletag :slow
+
+  setup do
+    epmd = Epmd.start_link(address: "127.0.0.1")
+    [a, b] = beams = for name <- ~w(a b), do: start(epmd, name, ~w(+P 1024))
+    connect(a, b)
+    await_sync(beams)
+    for beam <- beams, do: :yes = register(beam, beam.name)
+    remove_library(b)
+    forget(a, b)
+
+    {:stalled, stall} = progress(a, b)
+    %{a: a, b: b, stall: stall}
+  end
+
+  defp progress(a, b) do
+    side = Beam.call(a, NameExchange, :sides, [])[b.name]
+    Beam.call(a, NameExchange, :progress, [b.name, side, nil])
+  end
+
+  defp restart(%{a: a, b: b, stall: stall}),
+    do: Beam.call(a, NameExchange, :restart, [b.name, stall])
+
+  # On a busy machine, a ping may time out and postpone the repair.
+  defp repair(%{a: a, b: b} = context) do
+    Await.until("it is repaired", fn -> restart(context) end, &(&1 == :restarted), within: 20_000)
+    await_sync([a, b])
+    assert {owner(a, b.name), owner(b, a.name)} == {b.name, a.name}
+  end
+
+  defp await_locks(beams, resources) do
+    expected = Enum.map(beams, fn _beam -> resources end)
+    locked = fn -> Enum.map(beams, &locked/1) end
+    Await.until("each has the locks #{inspect(resources)}", locked, &(&1 == expected))
+  end
+
+  test "each repair keeps the locks of both nodes, until they are released", context do
+    %{a: a, b: b} = context
+    lock(a, :of_a)
+    lock(b, :of_b)
+    repair(context)
+    await_locks([a, b], [:of_a, :of_b])
+
+    forget(a, b)
+    repair(context)
+    await_locks([a, b], [:of_a, :of_b])
+
+    release(a)
+    await_locks([a, b], [:of_b])
+    release(b)
+    await_locks([a, b], [])
+  end
+
+  test "a lock that was kept ends with its holder, or with the connection", context do
+    %{a: a, b: b} = context
+    lock(a, :of_a, [b.name])
+    lock(b, :of_b, [a.name])
+    repair(context)
+    assert {locked(a) -- [:global], locked(b) -- [:global]} == {[:of_b], [:of_a]}
+
+    holder = Beam.call(a, Process, :whereis, [NativeGossip.Test.Global])
+    Beam.call(a, Process, :exit, [holder, :kill])
+    await_locks([b], [])
+
+    Beam.call(a, Node, :disconnect, [b.name])
+    await_locks([a], [])
+  end
+
+  # Each is a row that a later OTP might have.
+  for node <- [:a, :b],
+      {what, table, row} <- [
+        {"lock", :global_locks, {:resource, :requester, [], :newer}},
+        {"holder", :global_locks, {:resource, :requester, [{:pid, :monitor, :newer}]}},
+        {"monitor", :global_node_resources, {{:node, :newer}, %{}}}
+      ] do
+    test "an unknown kind of #{what} on #{node} postpones it, and changes neither node",
+         context do
+      %{a: a, b: b} = context
+      lock(a, :of_a)
+      lock(b, :of_b)
+      insert_row(context[unquote(node)], unquote(table), unquote(Macro.escape(row)))
+
+      tables = fn ->
+        for beam <- [a, b],
+            table <- [:global_locks, :global_names, :global_node_resources],
+            do: Enum.sort(Beam.call(beam, :ets, :tab2list, [table]))
+      end
+
+      before = tables.()
+      assert restart(context) == :postponed
+      assert tables.() == before
+    end
+  end
+
+  for node <- [:a, :b] do
+    test "it is postponed while #{node} is near its process limit", context do
+      %{a: a, b: b} = context
+      filler = fill_processes(a, context[unquote(node)], 950)
+      assert restart(context) == :postponed
+      assert owner(b, a.name) == a.name
+
+      Beam.call(a, Process, :exit, [filler, :kill])
+      repair(context)
+    end
+  end
+
+  test "a peer that is at its process limit doesn't count as done", %{a: a, b: b} do
+    filler = fill_processes(a, b, 1024)
+    assert progress(a, b) == :working
+
+    Beam.call(a, Process, :exit, [filler, :kill])
+    Await.until("it is a stall again", fn -> progress(a, b) end, &match?({:stalled, _}, &1))
+  end
+end
