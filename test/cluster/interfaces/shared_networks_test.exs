@@ -65,6 +65,21 @@ defmodule NativeGossip.Cluster.Interfaces.SharedNetworksTest do
     Await.until("only the empty network has them", fn -> broadcasts(one) end, &(&1 == expected))
   end
 
+  test "the fallback stays in a VPN that has the LAN's subnet", %{network: network} do
+    hosts = Enum.map(1..2, &Lan.host(network, &1, lans: [0, 1]))
+
+    for {host, n} <- Enum.with_index(hosts, 201) do
+      Namespace.ip(host.enter, ["address flush dev eth1", "address add 10.77.0.#{n}/24 dev eth1"])
+      Filter.drop_multicast(host)
+    end
+
+    on_lan = start(Lan.host(network, 3), secret: "that of another cluster")
+    beams = Enum.map(hosts, &start(&1, multicast_if: "eth1"))
+    Mesh.await(beams)
+    Enum.each(beams, &Lan.await_heartbeats(&1, 10))
+    assert Lan.status(on_lan).counters.undecryptable == 0
+  end
+
   test "nodes meet without a warning behind 30 bridges, of which one can't send", %{
     network: network
   } do
