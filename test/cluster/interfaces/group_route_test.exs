@@ -32,6 +32,8 @@ defmodule NativeGossip.Cluster.Interfaces.GroupRouteTest do
     await_joined(ours, [])
     Namespace.ip(host.enter, ["route replace unreachable default"])
     await_joined(ours, ["eth0"])
+    Namespace.ip(host.enter, ["route del unreachable default"])
+    await_joined(ours, [])
   end
 
   test "multicast_if overrides such a route", %{host: host, beams: beams} do
