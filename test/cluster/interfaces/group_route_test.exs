@@ -101,6 +101,19 @@ defmodule NativeGossip.Cluster.Interfaces.GroupRouteTest do
     assert hd(Lan.await_lines(ours, :warning)) =~ ~r/^\[route_unusable\].* vpn0 .*multicast_if/
   end
 
+  test "the log names the loopback if a route has chosen it, but not if the options have",
+       %{host: host, beams: [routed, listed]} do
+    Namespace.ip(host.enter, ["link set lo multicast on", "route add 224.0.0.0/4 dev lo"])
+    Lan.join(listed, multicast_if: "127.0.0.1")
+    Lan.join(routed, [])
+
+    alone = &Enum.filter(Lan.lines(&1, :info), fn line -> line =~ "[alone]" end)
+    assert [line] = Await.until("it says so", fn -> alone.(routed) end, &(&1 != []))
+    assert line =~ ~r/only uses the loopback.*multicast_if/
+    assert line in Enum.map(Lan.status(routed).findings, &to_string/1)
+    assert alone.(listed) == []
+  end
+
   defp await_joined(beam, names) do
     joined = fn -> for %{joined: true} = it <- Lan.status(beam).memberships, do: it.name end
     Await.until("it has joined on #{inspect(names)}", joined, &(&1 == names))

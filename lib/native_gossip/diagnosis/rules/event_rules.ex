@@ -64,7 +64,10 @@ defmodule NativeGossip.Diagnosis.Rules.EventRules do
   defp observed(:option_warning, fields), do: {fields.warning, fields}
   defp observed(:fault_raised, fields), do: {fields.fault, with_host_facts(fields)}
   defp observed(name, _fields) when name in [:node_unnamed, :node_stopped], do: {:not_alive, []}
-  defp observed(:node_alone, fields), do: {:alone, fields}
+
+  defp observed(:node_alone, fields),
+    do: {:alone, Map.put(fields, :loopback_only?, fields.loopback_only)}
+
   defp observed(:twin_awaited, fields), do: {:twin, Map.put(fields, :waiting, true)}
   defp observed(name, %{probing: true}) when name in @unreachable, do: nil
   defp observed(name, fields) when name in @unreachable, do: {:not_connected, fields}

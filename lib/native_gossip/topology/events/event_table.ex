@@ -313,12 +313,13 @@ defmodule NativeGossip.Topology.Events.EventTable do
       telemetry: [:node, :alone],
       level: :info,
       meaning:
-        "this node has heard no peer 15 s after the start, although it has a name, no seeds, " <>
-          "and more than the loopback",
+        "this node has heard no peer 15 s after the start, although it has a name and no " <>
+          "seeds, and neither its options nor a lack of interfaces keep it on the loopback",
       fields: [
         {:broadcasts_refused, "boolean", "whether broadcasts arrived that its options refuse"},
         {:blocked, "list of strings", "the interfaces on which its own multicast fails"},
-        {:unused, "list of strings", "the interfaces that may lead to a LAN, but aren't joined"}
+        {:unused, "list of strings", "the interfaces that may lead to a LAN, but aren't joined"},
+        {:loopback_only, "boolean", "whether it has only joined on the loopback"}
       ]
     ],
     node_drained: [
