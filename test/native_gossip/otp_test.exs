@@ -40,6 +40,10 @@ defmodule NativeGossip.OtpTest do
     result
   end
 
+  defp connection_ids(a, b) do
+    for {one, other} <- [{a, b}, {b, a}], do: global(a, :view, [one.name]).connections[other.name]
+  end
+
   defp listening_port(beam) do
     [name, _host] = String.split("#{beam.name}", "@")
     {:port, port, _version} = Beam.call(beam, :erl_epmd, :port_please, [~c"#{name}", @loopback])
@@ -211,8 +215,7 @@ defmodule NativeGossip.OtpTest do
     assert view.(a).exchanges == %{}
     assert Global.owner(a, :singleton) == nil
 
-    ids = [view.(a).connections[b.name], view.(b).connections[a.name]]
-    assert global(a, :restart_exchange, [b.name | ids]) == :ok
+    assert global(a, :restart_exchange, [b.name | connection_ids(a, b)]) == :ok
     Global.await_sync([a, b])
     assert Global.owner(a, :singleton) == b.name
 
@@ -239,11 +242,7 @@ defmodule NativeGossip.OtpTest do
       assert connect(a, b)
       Global.await_sync(beams)
 
-      ids =
-        for {one, other} <- [{a, b}, {b, a}],
-            do: global(a, :view, [one.name]).connections[other.name]
-
-      %{a: a, b: b, ids: ids}
+      %{a: a, b: b, ids: connection_ids(a, b)}
     end
 
     test "keeps a lock that global would delete", %{a: a, b: b, ids: ids} do
@@ -263,39 +262,62 @@ defmodule NativeGossip.OtpTest do
       Await.until("it is released", fn -> Global.locked(b) end, &(&1 == []))
     end
 
-    test "keeps a lock whose request still waits, and goes on if its caller is killed", context do
-      %{a: a, b: b, ids: ids} = context
+    test "keeps a lock that is taken right before any of its steps", %{a: a, b: b, ids: ids} do
+      holder = Beam.call(a, Kernel, :spawn, [Process, :sleep, [:infinity]])
+      Global.intercept(b, {Global, :lock_at_each_step, [holder]})
+      assert global(a, :restart_exchange, [b.name | ids]) == :ok
+      Global.await_sync([a, b])
+
+      {:messages, granted} = Beam.call(a, Process, :info, [holder, :messages])
+      assert [_ | _] = resources = Enum.sort(for {resource, true} <- granted, do: resource)
+      assert Global.locked(b) -- [:global] == resources
+    end
+
+    test "goes on if the caller's application stops", %{a: a, b: b, ids: ids} do
       server = Beam.call(b, Process, :whereis, [:global_name_server])
       Global.forget(a, b)
       Global.pause(b, server)
 
-      waiting = fn -> elem(Beam.call(b, Process, :info, [server, :messages]), 1) end
-      Beam.call(a, Kernel, :spawn, [Global, :hold_lock, [:resource, [b.name]]])
-      caller = Beam.call(a, Kernel, :spawn, [Otp.Global, :restart_exchange, [b.name | ids]])
+      run(a, """
+      {_, leader} = Process.info(Process.whereis(NativeGossip.Application), :group_leader)
+      Process.group_leader(self(), leader)
+      spawn(NativeGossip.Otp.Global, :restart_exchange, #{inspect([b.name | ids])})
+      """)
 
-      Await.until("both requests wait", waiting, fn messages ->
-        Enum.all?([:"$gen_call", :system], &List.keymember?(messages, &1, 0))
-      end)
-
-      Beam.call(a, Process, :exit, [caller, :kill])
+      mailbox = fn -> elem(Beam.call(b, Process, :info, [server, :messages]), 1) end
+      Await.until("its first step waits", mailbox, &List.keymember?(&1, :system, 0))
+      :ok = Beam.call(a, Application, :stop, [:native_gossip])
       Global.release(b)
 
-      Await.until(
-        "it is repaired",
-        fn -> global(a, :view, [a.name]).exchanges end,
-        &(&1 == %{b.name => :done})
-      )
-
-      assert :resource in Global.locked(b)
+      exchanges = fn -> global(a, :view, [a.name]).exchanges end
+      Await.until("it is repaired", exchanges, &(&1 == %{b.name => :done}))
     end
 
-    test "fails for an earlier connection, and changes nothing", %{a: a, b: b, ids: [here, there]} do
+    test "fails for an earlier connection", %{a: a, b: b, ids: [here, there]} do
+      assert global(a, :can_restart?, [b.name, here, there])
+
       for ids <- [[here - 1, there], [here, there - 1]] do
+        refute global(a, :can_restart?, [b.name | ids])
         assert global(a, :restart_exchange, [b.name | ids]) == :error
         assert global(a, :view, [a.name]).exchanges == %{b.name => :done}
         assert global(a, :view, [b.name]).exchanges == %{a.name => :done}
       end
     end
+  end
+
+  test "a restart keeps the locks if both nodes are in their handshake", context do
+    [a, b] = Enum.map(~w(a b), &start(context, &1))
+    Global.lock(a, :global)
+    assert connect(a, b)
+    Global.lock(b, :leader)
+
+    for {one, other} <- [{a, b}, {b, a}] do
+      known = fn -> elem(Beam.call(one, :global, :info, []), 2) end
+      Await.until("it is greeted", known, &is_map_key(&1, {:pending, other.name}))
+    end
+
+    assert global(a, :restart_exchange, [b.name | connection_ids(a, b)]) == :ok
+    assert :leader in Global.locked(a)
   end
 
   test "no question about global dials a node", context do
@@ -305,6 +327,7 @@ defmodule NativeGossip.OtpTest do
     assert Enum.empty?(global(a, :names, [b.name, [b.name]]))
     assert global(a, :peers, [b.name]) == []
     assert global(a, :ping, [a.name, b.name]) == :ok
+    refute global(a, :can_restart?, [b.name, nil, nil])
     assert global(a, :restart_exchange, [b.name, nil, nil]) == :error
     assert global(a, :view, [a.name]).exchanges == %{}
     assert Beam.connected(a) == []

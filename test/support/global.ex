@@ -124,28 +124,37 @@ defmodule NativeGossip.Test.Global do
   end
 
   @doc """
-  Fills a node up to `count` processes, which end when the returned one is killed. A full node
-  takes no calls, so `caller` does this over its connection.
+  Fills a node up to `count` processes, or to its limit. They end when the returned one is killed.
+  A full node takes no calls, so `caller` does this over its connection.
   """
-  @spec fill_processes(caller :: Beam.t(), Beam.t(), count :: pos_integer) :: pid
+  @spec fill_processes(caller :: Beam.t(), Beam.t(), count :: pos_integer | :infinity) :: pid
   def fill_processes(caller, beam, count),
     do: Beam.call(caller, __MODULE__, :start_filler, [beam.name, count])
 
   @doc false
-  @spec start_filler(node, pos_integer) :: pid
+  @spec start_filler(node, pos_integer | :infinity) :: pid
   def start_filler(node, count) do
     filler = Node.spawn(node, __MODULE__, :fill, [self(), count])
     receive do: ({:filled, ^filler} -> filler)
   end
 
   @doc false
-  @spec fill(pid, pos_integer) :: no_return
+  @spec fill(pid, pos_integer | :infinity) :: no_return
   def fill(caller, count) do
-    for _ <- (:erlang.system_info(:process_count) + 1)..count//1,
-        do: spawn_link(Process, :sleep, [:infinity])
-
+    add_processes(count)
     send(caller, {:filled, self()})
-    Process.sleep(:infinity)
+
+    # Another process may end, and leave its place free.
+    Stream.interval(1) |> Stream.each(fn _tick -> add_processes(count) end) |> Stream.run()
+  end
+
+  defp add_processes(count) do
+    if :erlang.system_info(:process_count) < min(count, :erlang.system_info(:process_limit)) do
+      spawn_link(Process, :sleep, [:infinity])
+      add_processes(count)
+    end
+  rescue
+    SystemLimitError -> nil
   end
 
   @doc """
@@ -173,6 +182,23 @@ defmodule NativeGossip.Test.Global do
     end
 
     proxy(server)
+  end
+
+  @doc """
+  For `intercept/2`: right before each `:sys.replace_state/3`, asks for a new lock on behalf of
+  `holder`, which gets `{resource, true}` for it.
+  """
+  @spec lock_at_each_step(server :: pid, holder :: pid) :: no_return
+  def lock_at_each_step(server, holder) do
+    message = receive do: (message -> message)
+
+    with {:system, _from, {:replace_state, _function}} <- message do
+      resource = make_ref()
+      send(server, {:"$gen_call", {holder, resource}, {:set_lock, {resource, holder}}})
+    end
+
+    send(server, message)
+    lock_at_each_step(server, holder)
   end
 
   @doc "Registers and unregisters a name, again and again."
@@ -222,7 +248,7 @@ defmodule NativeGossip.Test.Global do
   def pause(beam, pid), do: start_blocker(beam, :hold_still, [pid])
 
   @doc false
-  @spec hold_still(pid) :: term
+  @spec hold_still(pid) :: true
   def hold_still(pid) do
     true = :erlang.suspend_process(pid)
     block()

@@ -100,7 +100,7 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Repairs do
         do: refute(Beam.call(beam, :global, :set_lock, [{:resource, :another}, [beam.name], 0]))
   end
 
-  test "the node that forgot needn't have this library, and a leader's lock stays", %{epmd: epmd} do
+  test "a node without this library is repaired, and keeps a leader's lock", %{epmd: epmd} do
     [ours, plain] = beams = [guard(start(epmd, "a")), start(epmd, "b")]
     remove_library(plain)
     connect(ours, plain)

@@ -22,12 +22,12 @@ defmodule NativeGossip.Repair.NameExchangeTest do
     forget(a, b)
 
     {:stalled, stall} = progress(a, b)
-    %{a: a, b: b, stall: stall}
+    %{a: a, b: b, stall: stall, epmd: epmd}
   end
 
-  defp progress(a, b) do
+  defp progress(a, b, earlier \\ nil) do
     side = Beam.call(a, NameExchange, :sides, [])[b.name]
-    Beam.call(a, NameExchange, :progress, [b.name, side, nil])
+    Beam.call(a, NameExchange, :progress, [b.name, side, earlier])
   end
 
   defp restart(%{a: a, b: b, stall: stall}),
@@ -116,11 +116,24 @@ defmodule NativeGossip.Repair.NameExchangeTest do
     end
   end
 
-  test "a peer that is at its process limit doesn't count as done", %{a: a, b: b} do
-    filler = fill_processes(a, b, 1024)
+  test "it is postponed while a third node is at its process limit", context do
+    %{a: a, b: b, epmd: epmd} = context
+    third = start(epmd, "c", ~w(+P 1024 -connect_all false))
+    connect(a, third)
+    fill_processes(a, third, :infinity)
+    assert restart(context) == :postponed
+    assert owner(b, a.name) == a.name
+  end
+
+  test "a peer that is at its process limit neither ends a stall nor causes one", context do
+    %{a: a, b: b, stall: stall} = context
+    filler = fill_processes(a, b, :infinity)
     assert progress(a, b) == :working
+    assert progress(a, b, stall) == {:stalled, stall}
 
     Beam.call(a, Process, :exit, [filler, :kill])
-    Await.until("it is a stall again", fn -> progress(a, b) end, &match?({:stalled, _}, &1))
+    repair(context)
+    fill_processes(a, b, :infinity)
+    assert progress(a, b) == :done
   end
 end
