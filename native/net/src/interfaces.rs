@@ -6,9 +6,7 @@ use std::{
 };
 
 use if_addrs::{IfAddr, IfOperStatus, Ifv4Addr, Ifv6Addr};
-use native_gossip_core::{InterfaceAddress, Link, RouteLookup, ScannedAddress};
-
-use crate::sys;
+use native_gossip_core::{InterfaceAddress, ScannedAddress};
 
 /// All addresses of all interfaces.
 pub(crate) fn list() -> io::Result<Vec<ScannedAddress>> {
@@ -68,27 +66,6 @@ pub(crate) fn with_zone(mut group: SocketAddr) -> SocketAddr {
         group.set_scope_id(first.map_or(0, |found| found.interface.index));
     }
     group
-}
-
-/// Guesses the interface to which `target` is routed, by finding the one that has the route's
-/// source address. The loopback may have that address as well, so the last match is used.
-pub(crate) fn route_by_source(target: SocketAddr) -> io::Result<RouteLookup> {
-    let source = match source_for(target)? {
-        Ok(source) => source,
-        Err(error) if sys::is_refusing_route(&error) => return Ok(RouteLookup::Refused),
-        Err(_) => return Ok(RouteLookup::NoRoute),
-    };
-    let Some(owner) = list()?.into_iter().rfind(|found| found.interface.address == source) else {
-        return Ok(RouteLookup::NoRoute);
-    };
-    let InterfaceAddress { index, name, .. } = owner.interface;
-    Ok(RouteLookup::Link(Link {
-        index,
-        name,
-        is_up: owner.is_up,
-        source: Some(source),
-        bridge: None,
-    }))
 }
 
 #[cfg(test)]
