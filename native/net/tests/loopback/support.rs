@@ -155,14 +155,8 @@ pub(crate) fn deliver(datagram: &[u8], net: &NetworkConfig) {
 pub(crate) fn multicast() -> NetworkConfig {
     NetworkConfig {
         port: free_port(),
-        if_addr: Ipv4Addr::UNSPECIFIED.into(),
         multicast_if: by_address(Ipv4Addr::LOCALHOST),
-        multicast_addr: Ipv4Addr::new(233, 252, 1, 32).into(),
-        multicast_ttl: 1,
-        broadcast_only: false,
-        broadcast_fallback: false,
-        warn_interfaces: true,
-        receive_limit: 200_000,
+        ..NetworkConfig::default()
     }
 }
 
