@@ -7,7 +7,7 @@ defmodule NativeGossip.Topology.Event do
   alias NativeGossip.Topology.Events.EventTable
   alias NativeGossip.Util.NodeName
 
-  @of_multicast Table.tagged(:own_multicast) ++ Table.tagged(:route)
+  @seeds_excuse Table.tagged(:seeds_excuse)
 
   @type name :: atom
   @type t :: {name, fields :: map}
@@ -35,7 +35,7 @@ defmodule NativeGossip.Topology.Event do
   marked `expected`.
   """
   @spec fault(fields :: map, seeds_suffice? :: boolean) :: {:fault_raised, map}
-  def fault(%{fault: code} = fields, true) when code in @of_multicast do
+  def fault(%{fault: code} = fields, true) when code in @seeds_excuse do
     {:fault_raised, Map.put(fields, :expected, true)}
   end
 

@@ -14,7 +14,7 @@ defmodule NativeGossip.Output.Findings.Table do
   # | `:foreign` | is about packets that may come from another cluster | its event waits while the node starts, and the doctor may only note it |
   # | `:unreadable` | is one of those, whose sender has another secret or another strategy | it is an info if the node has peers |
   # | `:own_multicast` | says that this host's multicast fails | `alone` names the interface, and seeds or the fallback excuse it |
-  # | `:route` | says that this host's route to the group stops its multicast | seeds excuse it |
+  # | `:seeds_excuse` | says that this host's multicast fails, or that its route stops it | it is `expected` on a node that can rely on seeds |
   # | `:no_interface` | says that this host has no interface for the group | its advice considers the other IP family |
   # | `:deaf` | says that heartbeats don't arrive | a duplicate of the topology that hears them gives the status instead |
   # | `:lone` | says that no heartbeats arrive at all | it is one likely cause with those about seeds, and a doctor that answers doesn't report it |
@@ -50,11 +50,11 @@ defmodule NativeGossip.Output.Findings.Table do
      "If the node runs in a sandbox, allow netlink sockets"},
     {:interface_missing, :warning, [], "can't join {group} on {wanted}: {text}",
      "Correct the option multicast_if, or check that the interface has a link and an address"},
-    {:route_refused, :warning, [:optional, :route],
+    {:route_refused, :warning, [:optional, :seeds_excuse],
      "this host's route to {group} refuses it (unreachable, prohibit or blackhole)",
      "If the cluster is on a LAN, name that interface in the option multicast_if. " <>
        "Otherwise check the VPN that should have the route"},
-    {:route_unusable, :warning, [:optional, :route],
+    {:route_unusable, :warning, [:optional, :seeds_excuse],
      "this host's route to {group} leads to {interface}, which is down or can't send heartbeats",
      "Check that interface or its VPN. " <>
        "If the cluster is on another one, name that in the option multicast_if"},
@@ -70,12 +70,12 @@ defmodule NativeGossip.Output.Findings.Table do
      "can't join {group} on {missing} of {of} interfaces, including {some}: {text}",
      "List the interfaces you need in multicast_if. " <>
        "On Linux, you can raise net.ipv4.igmp_max_memberships"},
-    {:send_by, :warning, [:optional, :own_multicast],
+    {:send_by, :warning, [:optional, :own_multicast, :seeds_excuse],
      "can't send to {target} on {interface}: {text}",
      "Check this host's routes, and what its firewall lets out. #{tcp_first()}"},
     {:send_to, :warning, [], "can't send to {target}: {text}",
      "Check this host's routes, and what its firewall lets out. #{tcp_first()}"},
-    {:no_echo, :warning, [:optional, :own_multicast],
+    {:no_echo, :warning, [:optional, :own_multicast, :seeds_excuse],
      "this host's own packets to {group} don't come back on {interface}",
      "Check this host's firewall. #{tcp_first()}"},
     {:no_multicast, :warning, [],
