@@ -2,7 +2,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   @moduledoc false
   # Implements `NativeGossip.check!/2`.
 
-  alias NativeGossip.{Native, Otp, Probe}
+  alias NativeGossip.{Native, Otp}
   alias NativeGossip.Diagnosis.{Causes, HeldStart, Introductions, Snapshot, Thresholds}
   alias NativeGossip.Diagnosis.Rules.StatusRules
   alias NativeGossip.Options.{Arguments, Redacted}
@@ -147,7 +147,7 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
     allowed = Enum.map(Otp.allowed(), &to_string/1)
 
     peer.cause == :cookie or match?({:cookie, _said}, Causes.last_attempt(name)) or
-      not Probe.fits?(domain, NodeName.host(name)) or
+      not NodeName.fits?(domain, NodeName.host(name)) or
       (allowed != [] and name not in allowed) or
       match?(%{port: 0}, Native.place(entry.native, name))
   end

@@ -50,4 +50,10 @@ defmodule NativeGossip.Util.NodeName do
   end
 
   def clean(other), do: other
+
+  @doc "Whether a host can be dialled with this kind of name. An IPv6 address fits both kinds."
+  @spec fits?(:longnames | :shortnames | nil, host :: String.t()) :: boolean
+  def fits?(:longnames, host), do: long?(host)
+  def fits?(:shortnames, host), do: not String.contains?(host, ".")
+  def fits?(nil, _host), do: true
 end
