@@ -59,11 +59,16 @@ defmodule NativeGossip.Test.Deployment do
     for file <- ["config/config.exs", "config/runtime.exs"],
         do: File.write!("#{project}/#{file}", add_options.(Manual.block(@readme, file)))
 
-    add_child(project, Manual.block(@readme, "lib/my_app/application.ex, with a topology"))
+    add_child(project, first_child("lib/my_app/application.ex, with a topology"))
   end
 
   defp set_up(project, :child, add_options),
-    do: add_child(project, add_options.(Manual.block(@readme, "lib/my_app/application.ex")))
+    do: add_child(project, add_options.(first_child("lib/my_app/application.ex")))
+
+  defp first_child(title) do
+    [_, line] = Regex.run(~r/^children = \[\n(.+\n)/m, Manual.block(@readme, title))
+    line
+  end
 
   defp add_child(project, code),
     do: insert(project, "lib/my_app/application.ex", "children = [\n", code)

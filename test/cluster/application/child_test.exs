@@ -10,7 +10,7 @@ defmodule NativeGossip.Cluster.Application.ChildTest do
   setup %{network: network}, do: %{host: Lan.host(network, 1)}
 
   defp start(beam, options \\ [], later \\ []) do
-    [line] = Regex.run(~r/^\{NativeGossip, .+\}/m, File.read!("README.md"))
+    [line] = Regex.run(~r/\{NativeGossip, .+\}/, File.read!("README.md"))
     {{module, readme}, _} = Beam.call(beam, Code, :eval_string, [line])
 
     Beam.call(beam, Inside, :start_application, [
