@@ -25,7 +25,9 @@ defmodule NativeGossip.Diagnosis.Introductions do
   @spec missing() :: [String.t()]
   def missing, do: unconnected(upcoming() ++ Global.expected() ++ failed())
 
-  # An exchange can take many seconds if it waits behind another new node's dial.
+  # `global` only dials a peer's other nodes once it has exchanged names with that peer. That can
+  # take many seconds, because the exchange may wait for a dial of another node that is joining.
+  # So this asks each peer whose exchange is unfinished for its nodes.
   defp upcoming do
     with {:error, _unknown} <- Deadline.within(@question_ms, &ask_unfinished_peers/0), do: []
   end

@@ -44,8 +44,8 @@ defmodule NativeGossip.Strategy.RestartTest do
     assert_schedulers_are_free(beam, folder)
   end
 
-  # All but the one that the loop holds and the one that a file needs are held at once, and then
-  # the loop goes on and files still work.
+  # A loop that outlived its process would still occupy a dirty IO scheduler. So this blocks all
+  # of them but two: one for the running loop, and one for a file operation. Both must still work.
   defp assert_schedulers_are_free(beam, folder) do
     fifo = Path.join(folder, "fifo")
     {_, 0} = System.cmd("mkfifo", [fifo])

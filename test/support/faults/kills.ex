@@ -36,7 +36,8 @@ defmodule NativeGossip.Test.Faults.Kills do
   # It is inside a NIF, where nothing of Elixir can raise.
   defp end_by(pid, :loop, :crash), do: Process.exit(pid, :crashed_by_test)
 
-  # The next message raises; a supervisor reads its state for a call only.
+  # With a broken state, the process raises when it next reads it. A supervisor only does that
+  # for a call.
   defp end_by(pid, target, :crash) do
     :sys.replace_state(pid, fn _ -> "spoiled" end)
     if target == :strategy, do: send(pid, {:gossip_peer, node()}), else: count_children(pid)
@@ -46,7 +47,7 @@ defmodule NativeGossip.Test.Faults.Kills do
 
   defp count_children(pid), do: GenServer.call(pid, :count_children)
 
-  # A strategy counts from nothing: what it has accepted, it has accepted since its start.
+  # A restart resets the counters. So any accepted heartbeat shows that the new strategy hears.
   defp hears_again(topology, former, moment) do
     Await.until(
       "another strategy than #{inspect(former)} hears, #{moment}",

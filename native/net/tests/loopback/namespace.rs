@@ -67,7 +67,8 @@ fn root_can_enter_a_closed_home_from_its_namespace() {
     }
 }
 
-/// A loop polls with such slices if it has the last free scheduler.
+/// A *slice* is the time for which one call of `serve` may wait for packets. If the loop would
+/// block the VM's last free dirty IO scheduler, Elixir polls with slices of zero instead.
 #[test]
 fn slices_of_zero_notice_that_an_address_is_replaced() {
     in_own_namespace(|| {
