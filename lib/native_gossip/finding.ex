@@ -6,8 +6,9 @@ defmodule NativeGossip.Finding do
   @moduledoc """
   A problem that was observed, and what to do about it.
 
-  The log, `NativeGossip.status/1`, `NativeGossip.Doctor` and `NativeGossip.map/2` report a
-  problem with the same code and the same sentence:
+  `NativeGossip.status/1`, `NativeGossip.Doctor` and `NativeGossip.map/2` report a problem with
+  the same code and the same sentence. So does the log, although some findings, such as
+  `fell_silent`, are never logged.
 
       for finding <- NativeGossip.status(:lan).findings, do: IO.puts(finding)
       # [cookie] no connection to :"b@10.0.0.6": the nodes have different cookies. …

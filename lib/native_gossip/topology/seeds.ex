@@ -66,7 +66,8 @@ defmodule NativeGossip.Topology.Seeds do
 
   # Names that have timed out take turns, but those that are back in the DNS go first. The round
   # only waits briefly to learn which these are, or a dead name server would delay every turn.
-  # Slower queries go on beside the lookups, and their answers count for the next round.
+  # Slower queries go on beside the lookups, and their answers count for the next round. A name
+  # that needs a search domain may still wait for its turn while the upstream server is silent.
   defp run_round(state) do
     family = Address.family(state.entry.options.multicast_addr)
     ask = &Task.async(fn -> {&1, Dns.listed?(&1, family, @timeout_ms)} end)
