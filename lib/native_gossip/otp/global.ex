@@ -52,7 +52,7 @@ defmodule NativeGossip.Otp.Global do
 
   # Makes `global` forget the node `Other` and its names, but not the locks that its processes
   # hold here. It is Erlang for `:erl_eval`, because a peer may lack this library, or have another
-  # release of OTP. That is slow, so library functions do the work for each lock.
+  # release of OTP. That is slow, so it leaves most loops to library functions.
   #
   # `group_nodedown` deletes each name and lock whose monitor is in `global_node_resources`. So
   # this first *hides* the locks, except for `global`'s own: it takes their monitors out of that
@@ -289,7 +289,7 @@ defmodule NativeGossip.Otp.Global do
   @doc """
   Whether `restart_exchange/3` is safe now. The IDs, which each `global` has for the connection,
   must be up to date, and the tables of both nodes must have a known shape. No connected node may
-  be near its process limit. This changes nothing.
+  be near its process limit. This changes nothing, and waits for each node's answer.
   """
   @spec can_restart?(peer :: node, id_here :: integer | nil, id_there :: integer | nil) :: boolean
   def can_restart?(peer, id_here, id_there) do

@@ -104,10 +104,11 @@ defmodule NativeGossip.Repair.NameExchangeTest do
     end
   end
 
-  for node <- [:a, :b] do
-    test "it is postponed while #{node} is near its process limit", context do
+  # The last case leaves too little room for the repair's own pings.
+  for {node, count} <- [a: 950, b: 950, a: 1020] do
+    test "it is postponed while #{node} runs #{count} of 1024 processes", context do
       %{a: a, b: b} = context
-      filler = fill_processes(a, context[unquote(node)], 950)
+      filler = fill_processes(a, context[unquote(node)], unquote(count))
       assert restart(context) == :postponed
       assert owner(b, a.name) == a.name
 
