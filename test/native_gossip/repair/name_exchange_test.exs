@@ -105,7 +105,7 @@ defmodule NativeGossip.Repair.NameExchangeTest do
   end
 
   # The last case leaves too little room for the repair's own pings.
-  for {node, count} <- [a: 950, b: 950, a: 1020] do
+  for {node, count} <- [a: 950, b: 950, a: 1022] do
     test "it is postponed while #{node} runs #{count} of 1024 processes", context do
       %{a: a, b: b} = context
       filler = fill_processes(a, context[unquote(node)], unquote(count))
