@@ -65,7 +65,8 @@ defmodule NativeGossip.Diagnosis.Probe.Verdict do
   heartbeats come from a link-local address. No name resolves to that, so the difference proves
   nothing there.
   """
-  @spec heard_elsewhere?(facts :: map) :: boolean
+  @spec heard_elsewhere?(%{:heard_from => term, :address => term, optional(term) => term}) ::
+          boolean
   def heard_elsewhere?(%{heard_from: heard_from, address: address}),
     do: heard_from not in [nil, address] and not Address.link_local?(heard_from)
 
