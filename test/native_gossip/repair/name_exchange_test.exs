@@ -126,6 +126,21 @@ defmodule NativeGossip.Repair.NameExchangeTest do
     assert owner(b, a.name) == a.name
   end
 
+  test "it leaves no lock on a third node, although its caller lives on", context do
+    %{a: a, b: b, stall: stall, epmd: epmd} = context
+    third = start(epmd, "c", ~w(-connect_all false))
+    connect(a, third)
+
+    code = """
+    outcome = NativeGossip.Repair.NameExchange.restart(peer, stall)
+    {outcome, :erpc.call(third, :ets, :tab2list, [:global_locks])}
+    """
+
+    binding = [peer: b.name, stall: stall, third: third.name]
+    repair = fn -> elem(Beam.call(a, Code, :eval_string, [code, binding]), 0) end
+    assert {_, []} = Await.until("it is repaired", repair, &match?({:restarted, _}, &1))
+  end
+
   test "a peer that is at its process limit neither ends a stall nor causes one", context do
     %{a: a, b: b, stall: stall} = context
     filler = fill_processes(a, b, :infinity)
