@@ -103,19 +103,26 @@ defmodule NativeGossip.StrategyTest do
     assert_receive {:line, :info, "connected to " <> _}
   end
 
-  # The task in which a connect waits for its answer.
+  # The process in which a connect waits for its answer.
   defp asked do
     receive do
-      {:connect, _node, task} -> task
+      {:connect, _node, pid} -> pid
     after
       0 -> nil
     end
   end
 
-  test "attempts that hang don't delay others", %{port: port} do
+  def hold_dial(_event, _measurements, %{node: node}, test), do: Topology.ask(test, node)
+
+  test "without own callbacks, attempts that hang don't delay others", %{port: port} do
+    dial = [NativeGossip.Topology.Connector, :started]
+    :ok = :telemetry.attach(__MODULE__, dial, &__MODULE__.hold_dial/4, self())
+    on_exit(fn -> :telemetry.detach(__MODULE__) end)
+
     {:ok, peer} = ReferencePeer.start_link(port: port)
-    strategy = start_plain(port, [], connect: {Topology, :ask, [self()]})
-    nodes = for n <- 1..40, do: :"n#{n}@10.0.0.7"
+    builtin = [connect: {:erlang, :is_atom, []}, list_nodes: {:erlang, :nodes, [:connected]}]
+    strategy = start_plain(port, [], builtin)
+    nodes = for n <- 1..40, do: :"n#{n}@127.0.0.1"
     Enum.each(nodes, &ReferencePeer.heartbeat(peer, &1))
 
     # All of them came from one address, spoke once, and none is answered. The wait is long

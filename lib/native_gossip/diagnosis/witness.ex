@@ -10,7 +10,7 @@ defmodule NativeGossip.Diagnosis.Witness do
   alias NativeGossip.Diagnosis.Causes
   alias NativeGossip.Resolve.{DryRun, Selection}
   alias NativeGossip.Topology.Connector
-  alias NativeGossip.Util.Crash
+  alias NativeGossip.Util.{Crash, Spawn}
 
   # If two nodes dial each other at once, only one of the two attempts fails with a reason that
   # proves the cause. So for this long after a proven cause, a vaguer reason doesn't replace it.
@@ -52,7 +52,11 @@ defmodule NativeGossip.Diagnosis.Witness do
     # So that terminate/2 is called.
     Process.flag(:trap_exit, true)
     _ = :logger.add_handler(__MODULE__, __MODULE__, %{level: :warning})
-    events = [[Connector, :started], [Connector, :crashed], [DryRun, :failed]]
+
+    events = [
+      [DryRun, :failed] | for(step <- [:started, :crashed, :ended], do: [Connector, step])
+    ]
+
     _ = :telemetry.attach_many(__MODULE__, events, &__MODULE__.handle_event/4, nil)
     :ok = :net_kernel.monitor_nodes(true, [:nodedown_reason, node_type: :all])
     {:ok, Causes.new()}
@@ -84,7 +88,14 @@ defmodule NativeGossip.Diagnosis.Witness do
 
   @doc false
   @spec handle_event([atom], map, map, nil) :: term
-  def handle_event([Connector, :started], _, %{node: node}, nil), do: observe(node)
+  def handle_event([Connector, :started], _, %{node: node}, nil),
+    do: Process.put(__MODULE__, observe(node))
+
+  # The process that runs a topology's own callbacks outlasts its attempt. The observer must not,
+  # or it would take the end of the new connection for a failure.
+  def handle_event([Connector, :ended], _, _facts, nil) do
+    if observer = Process.delete(__MODULE__), do: send(observer, :attempt_ended)
+  end
 
   def handle_event([Connector, :crashed], _, %{node: node, reason: reason}, nil) do
     Causes.put(node, :attempt, {:connect_crashed, reason})
@@ -95,12 +106,15 @@ defmodule NativeGossip.Diagnosis.Witness do
 
   @doc """
   Call this just before connecting to a node. It starts a process that records the reason if the
-  attempt fails.
+  attempt fails. Returns nil if the VM has no room for that.
   """
-  @spec observe(node) :: observer :: pid
+  @spec observe(node) :: observer :: pid | nil
   def observe(node) do
     caller = self()
-    spawn(fn -> if Node.alive?(), do: follow_setup(node, Process.monitor(caller), @pauses) end)
+
+    Spawn.if_room(fn ->
+      if Node.alive?(), do: follow_setup(node, Process.monitor(caller), @pauses)
+    end)
   end
 
   defp follow_setup(node, _caller, []), do: note_failed_search(node)
@@ -140,12 +154,14 @@ defmodule NativeGossip.Diagnosis.Witness do
       {:DOWN, ^setup, _, _, reason} when reason in [:killed, :noproc] -> :not_yet
       {:DOWN, ^setup, _, _, reason} -> {:ended, reason}
       {:DOWN, ^caller, _, _, _} -> :caller_done
+      :attempt_ended -> :caller_done
     end
   end
 
   defp pause(caller, ms) do
     receive do
       {:DOWN, ^caller, _, _, _} -> :caller_done
+      :attempt_ended -> :caller_done
     after
       ms -> :ok
     end

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Repair.Cut do
   @moduledoc false
-  # A *cut* ends a dead connection that Erlang still lists. It calls the topology's `disconnect`,
-  # which may refuse.
+  # A *cut* ends a dead connection that Erlang still lists. With `down_after`, it calls the
+  # topology's `disconnect`, which may refuse.
 
   alias NativeGossip.Otp
   alias NativeGossip.Topology.{Connector, Distribution, Entry, LogFilter}
@@ -14,6 +14,10 @@ defmodule NativeGossip.Repair.Cut do
 
   @poll_ms 5
 
+  # libcluster's defaults.
+  @disconnect {:erlang, :disconnect_node, []}
+  @list_nodes {:erlang, :nodes, [:connected]}
+
   @doc """
   Cuts the connection after a delay, in a process of its own.
 
@@ -25,10 +29,10 @@ defmodule NativeGossip.Repair.Cut do
   def start(entry, node, reason, delay_ms) do
     send(entry.strategy, {:cutting, node, reason})
     sender = Distribution.senders()[node]
-    Process.spawn(fn -> run(entry, node, sender, delay_ms) end, priority: :high)
+    Process.spawn(fn -> run(entry, node, reason, sender, delay_ms) end, priority: :high)
   end
 
-  defp run(entry, node, sender, delay_ms) do
+  defp run(entry, node, reason, sender, delay_ms) do
     Process.sleep(delay_ms)
 
     # The peer may have connected again meanwhile. That connection has another sender, and must
@@ -36,7 +40,7 @@ defmodule NativeGossip.Repair.Cut do
     if sender != nil and Distribution.senders()[node] == sender do
       socket = Otp.socket(sender)
       _ = Process.spawn(fn -> clear_away(node, sender, socket, @reason_ms) end, priority: :high)
-      disconnect(entry, node)
+      disconnect(entry, node, reason)
     end
   after
     Process.send_after(entry.strategy, {:cut_expired, node}, @reason_ms)
@@ -61,10 +65,19 @@ defmodule NativeGossip.Repair.Cut do
     end
   end
 
-  defp disconnect(%Entry{} = entry, node) do
-    %{topology: topology, disconnect: disconnect, list_nodes: list_nodes} = entry.cluster
+  defp disconnect(%Entry{cluster: cluster}, node, reason) do
+    {disconnect, list_nodes} = callbacks(cluster, reason)
     LogFilter.enable()
     Connector.load([disconnect, list_nodes])
-    Cluster.Strategy.disconnect_nodes(topology, disconnect, list_nodes, [node])
+    Cluster.Strategy.disconnect_nodes(cluster.topology, disconnect, list_nodes, [node])
   end
+
+  # The stock strategy never calls `disconnect`. So a config may have one that does far more than
+  # we want, such as removing the peer from a database.
+  defp callbacks(_cluster, :new_address), do: {@disconnect, @list_nodes}
+
+  # The user's own `list_nodes` would have to wait for its turn, behind a call that may hang on
+  # this very peer.
+  defp callbacks(%{disconnect: disconnect, list_nodes: list_nodes}, :down_after),
+    do: {disconnect, if(Entry.builtin?(list_nodes), do: list_nodes, else: @list_nodes)}
 end

@@ -48,7 +48,7 @@ defmodule NativeGossip.Topology.Connections do
     Enum.reduce(Node.list(:connected), connections, &handle(&2, {:nodeup, &1, []}))
   end
 
-  @doc "Runs `connect` in a task, unless the node is connected already, or must not be dialled."
+  @doc "Starts an attempt, unless the node is connected already, or must not be dialled."
   @spec attempt(t, node, Connector.connect()) :: t
   def attempt(%__MODULE__{entry: entry} = connections, node, connect) do
     cond do
@@ -90,12 +90,18 @@ defmodule NativeGossip.Topology.Connections do
   end
 
   def handle(connections, message) do
-    case Connector.handle(connections.connector, message) do
+    {outcome, connector} = Connector.handle(connections.connector, message)
+    connections = %{connections | connector: connector}
+
+    case outcome do
       {:connected, node} -> report_connected(connections, node)
       {:unreachable, node} -> report(connections, node, :unreachable)
       :ignore -> connections
     end
   end
+
+  @spec stop(t) :: :ok
+  def stop(connections), do: Connector.stop(connections.connector)
 
   # A custom `connect` may succeed without an Erlang connection, and then no :nodedown will come.
   defp report_connected(connections, node) do

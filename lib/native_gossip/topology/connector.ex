@@ -1,71 +1,112 @@
 defmodule NativeGossip.Topology.Connector do
   @moduledoc false
   # The connection attempts in flight. Each runs in a linked task, because a silent peer blocks it
-  # for seconds. The core limits their number. The owner traps exits and passes unknown messages
-  # to `handle/2`.
+  # for seconds. If the topology has its own `connect` or `list_nodes`, they take turns in a
+  # `CallbackQueue` instead. The core limits their number. The owner traps exits and passes
+  # unknown messages to `handle/2`.
+
+  require Logger
 
   alias Cluster.Strategy.State
-  alias NativeGossip.Topology.{Distribution, LogFilter}
+  alias NativeGossip.Topology.{CallbackQueue, Distribution, Entry, LogFilter}
 
   # Erlang allows up to three periods of `net_setuptime` (7 s by default) to set up a connection.
-  # An attempt gets one more, for the strategy's dry run.
+  # A task gets one more, for the strategy's dry run.
   @periods 4
 
   @enforce_keys [:cluster, :deadline]
-  defstruct @enforce_keys ++ [attempts: %{}]
+  defstruct @enforce_keys ++ [attempts: %{}, queue: %CallbackQueue{}]
 
-  @type t :: %__MODULE__{attempts: %{reference => node}}
+  @type t :: %__MODULE__{attempts: %{reference => node}, queue: CallbackQueue.t()}
 
   @typedoc "Calls `Cluster.Strategy.connect_nodes/4` for one node."
   @type connect :: (State.t(), node -> :ok | {:error, term})
 
   @spec new(State.t()) :: t
-  def new(cluster) do
-    # The deadline is only for a custom `connect` that hangs, so it is long enough for Erlang to
-    # time out first.
-    %__MODULE__{cluster: cluster, deadline: @periods * Distribution.setup_time()}
-  end
+  def new(cluster),
+    do: %__MODULE__{cluster: cluster, deadline: @periods * Distribution.setup_time()}
 
   @spec start(t, node, connect) :: t
-  def start(connector, node, connect) do
+  def start(%{cluster: cluster} = connector, node, connect) do
+    cond do
+      Entry.builtin?(cluster.connect) and Entry.builtin?(cluster.list_nodes) ->
+        start_task(connector, node, connect)
+
+      # One outcome answers both, so the queue never has a node twice.
+      node in Map.values(connector.attempts) ->
+        connector
+
+      true ->
+        enqueue(connector, node, connect)
+    end
+  end
+
+  defp start_task(connector, node, connect) do
     task = Task.async(__MODULE__, :attempt, [connector.cluster, node, connect])
     _ = Process.send_after(self(), {:overdue, task}, connector.deadline)
     put_in(connector.attempts[task.ref], node)
   end
 
+  defp enqueue(%{cluster: cluster} = connector, node, connect) do
+    ref = make_ref()
+    queue = CallbackQueue.push(connector.queue, ref, fn -> survive(cluster, node, connect) end)
+    %{connector | attempts: Map.put(connector.attempts, ref, node), queue: queue}
+  end
+
+  # The queue's process outlasts a crash, so this logs it as a task would.
+  defp survive(cluster, node, connect) do
+    attempt(cluster, node, connect)
+  catch
+    kind, reason ->
+      Logger.error(
+        "The attempt of topology #{inspect(cluster.topology)} to connect to #{inspect(node)} " <>
+          "crashed\n" <> Exception.format(kind, reason, __STACKTRACE__),
+        crash_reason: {Exception.normalize(kind, reason, __STACKTRACE__), __STACKTRACE__}
+      )
+
+      {:error, :crashed}
+  end
+
   @doc """
-  Forgets the attempts to connect to a node. If one is still running, because a :nodeup or
-  :nodedown has overtaken it, `handle/2` will ignore its outcome.
+  Forgets the attempts to connect to a node, as when a :nodeup or :nodedown has overtaken them.
+  One that waits for its turn is dropped. If one is running, `handle/2` will ignore its outcome.
   """
   @spec forget(t, node) :: t
-  def forget(connector, node) do
-    %{connector | attempts: Map.reject(connector.attempts, fn {_ref, other} -> other == node end)}
+  def forget(%{attempts: attempts, queue: queue} = connector, node) do
+    refs = for {ref, ^node} <- attempts, do: ref
+    %{connector | attempts: Map.drop(attempts, refs), queue: CallbackQueue.drop(queue, refs)}
   end
 
   @doc """
   Returns the outcome if this message ends an attempt. The caller must then call `forget/2`, or
   the :DOWN of a task that has succeeded would count as a failure.
 
-  An attempt that is overdue is killed here, and ends when its :DOWN arrives.
+  A task that is overdue is killed here, and ends when its :DOWN arrives.
   """
-  @spec handle(t, message :: term) :: {:connected | :unreachable, node} | :ignore
-  def handle(%{attempts: attempts}, {ref, :ok}) when is_map_key(attempts, ref) do
-    {:connected, attempts[ref]}
-  end
-
-  # The task has returned an error, or crashed.
-  def handle(%{attempts: attempts}, {:DOWN, ref, _, _, _}) when is_map_key(attempts, ref) do
-    {:unreachable, attempts[ref]}
-  end
-
-  def handle(_connector, {:overdue, %Task{pid: pid}}) do
+  @spec handle(t, message :: term) :: {{:connected | :unreachable, node} | :ignore, t}
+  def handle(connector, {:overdue, %Task{pid: pid}}) do
     Process.exit(pid, :kill)
-    :ignore
+    {:ignore, connector}
   end
 
-  def handle(_connector, _other), do: :ignore
+  def handle(connector, message) do
+    queue = CallbackQueue.handle(connector.queue, message)
+    {outcome(connector.attempts, message), %{connector | queue: queue}}
+  end
 
-  @doc "Runs in the task."
+  defp outcome(attempts, {ref, result}) when is_map_key(attempts, ref),
+    do: {if(result == :ok, do: :connected, else: :unreachable), attempts[ref]}
+
+  defp outcome(attempts, {:DOWN, ref, _, _, _crash}) when is_map_key(attempts, ref),
+    do: {:unreachable, attempts[ref]}
+
+  defp outcome(_attempts, _other), do: :ignore
+
+  @doc "Ends the process that runs the topology's own callbacks."
+  @spec stop(t) :: :ok
+  def stop(connector), do: CallbackQueue.stop(connector.queue)
+
+  @doc "Makes an attempt in the calling process."
   @spec attempt(State.t(), node, connect) :: :ok | {:error, term}
   def attempt(%State{} = cluster, node, connect) do
     LogFilter.enable()
@@ -75,6 +116,8 @@ defmodule NativeGossip.Topology.Connector do
     kind, reason ->
       emit(:crashed, %{node: node, reason: Exception.format_banner(kind, reason, __STACKTRACE__)})
       :erlang.raise(kind, reason, __STACKTRACE__)
+  after
+    emit(:ended, %{node: node})
   end
 
   @doc """

@@ -90,13 +90,18 @@ defmodule NativeGossip.Topology.Entry do
   @spec builtin_connect?(State.t()) :: boolean
   def builtin_connect?(%{connect: {module, _function, _args}}), do: module in [:net_kernel, Node]
 
+  @doc "Whether a callback is a function of Erlang or Elixir, and not one of the user's own."
+  @spec builtin?(callback :: {module, atom, list} | nil) :: boolean
+  def builtin?(callback),
+    do: match?({module, _, _} when module in [:net_kernel, :erlang, Node], callback)
+
   @doc """
   Whether `connect` or `list_nodes` is built in. The connections then are Erlang's, even if the
   user's own function makes them.
   """
   @spec builtin_connect_or_list?(State.t()) :: boolean
   def builtin_connect_or_list?(%{connect: connect, list_nodes: list_nodes}),
-    do: Enum.any?([connect, list_nodes], &(elem(&1, 0) in [:net_kernel, :erlang, Node]))
+    do: builtin?(connect) or builtin?(list_nodes)
 
   @doc "The addresses that a peer's heartbeats come from. There are none if it isn't heard."
   @spec sources(t, name :: String.t()) :: [:inet.ip_address()]

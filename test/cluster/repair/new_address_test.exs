@@ -30,17 +30,15 @@ defmodule NativeGossip.Cluster.Repair.NewAddressTest do
     Mesh.await_answers(beams)
   end
 
-  test "the topology's disconnect is used", %{network: network} do
-    {host, [moved | others]} = cluster(network, disconnect: {:persistent_term, :erase, []})
+  test "its connections end without the topology's disconnect", %{network: network} do
+    {host, [moved | others] = beams} =
+      cluster(network, disconnect: {:persistent_term, :erase, []})
+
     for other <- others, do: Beam.call(moved, :persistent_term, :put, [other.name, true])
     Interface.renumber(host, "10.77.0.77")
 
-    left = fn ->
-      for other <- others, do: Beam.call(moved, :persistent_term, :get, [other.name, false])
-    end
-
-    Await.until("it was called for both", left, &(&1 == [false, false]))
-    assert length(Beam.connected(moved)) == 2
+    Mesh.await_answers(beams)
+    for other <- others, do: assert(Beam.call(moved, :persistent_term, :get, [other.name, false]))
   end
 
   test "an address that is gone and comes back cuts nothing", %{network: network} do

@@ -9,7 +9,7 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
   import NativeGossip.Test.Connecting
 
   alias NativeGossip.Probe
-  alias NativeGossip.Dev.{Await, Beam, Epmd}
+  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, Mesh}
   alias NativeGossip.Diagnosis.{Causes, Witness}
 
   setup do
@@ -31,6 +31,24 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     refusing = beam(epmd, "c")
     :ok = Beam.call(refusing, :net_kernel, :allow, [[:"friend@127.0.0.1"]])
     fail_until(a, refusing, :not_allowed)
+  end
+
+  test "an observer ends with its attempt, although the caller lives on", %{epmd: epmd} do
+    [a, b] = for name <- ~w(a b), do: beam(epmd, name)
+    connect = {NativeGossip.Test.Topology, :dial, []}
+    spec = NativeGossip.Test.Topology.spec(FreePort.udp(), [], connect: connect)
+    :ok = Beam.call(a, Inside, :start_cluster, [[lan: spec]])
+    Beam.call(a, Kernel, :send, [Beam.call(a, Inside, :strategy, [:lan]), {:gossip_peer, b.name}])
+    Mesh.await([a, b])
+
+    observers = """
+    for pid <- Process.list(),
+        {_, {NativeGossip.Diagnosis.Witness, _, _}} <- [Process.info(pid, :current_function)],
+        do: pid
+    """
+
+    left = fn -> elem(Beam.call(a, Code, :eval_string, [observers]), 0) end
+    Await.until("none is left", left, &(&1 == []))
   end
 
   test "another cookie is known if only the other node dials", %{epmd: epmd} do

@@ -31,16 +31,28 @@ defmodule NativeGossip.Repair.CutTest do
     assert cut(a, b, "") == []
   end
 
-  test "a cut calls a disconnect whose module isn't loaded" do
+  defp pair(callbacks) do
     epmd = Epmd.start_link(address: "127.0.0.1")
     [a, b] = for name <- ~w(a b), do: Global.start(epmd, name, ~w(-connect_all false))
     config = [port: FreePort.udp(), multicast_if: "127.0.0.1"]
-    disconnect = {Connecting, :disconnect, []}
-    spec = [strategy: NativeGossip.Strategy, config: config, disconnect: disconnect]
+    spec = [strategy: NativeGossip.Strategy, config: config] ++ callbacks
     :ok = Beam.call(a, Inside, :start_cluster, [[lan: spec]])
     Global.connect(a, b)
+    [a, b]
+  end
 
+  test "a cut calls a disconnect whose module isn't loaded" do
+    [a, b] = pair(disconnect: {Connecting, :disconnect, []})
     refute Beam.call(a, :erlang, :module_loaded, [Connecting])
     assert cut(a, b, "") == []
+  end
+
+  test "down_after calls a disconnect, which may refuse, but not an own list_nodes" do
+    refuse = {:persistent_term, :erase, []}
+    [a, b] = pair(disconnect: refuse, list_nodes: {NativeGossip.Test.Topology, :list, [[]]})
+    Beam.call(a, :persistent_term, :put, [b.name, true])
+
+    assert cut(a, b, "") == [b.name]
+    refute Beam.call(a, :persistent_term, :get, [b.name, false])
   end
 end

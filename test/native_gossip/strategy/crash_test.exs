@@ -62,7 +62,7 @@ defmodule NativeGossip.Strategy.CrashTest do
   end
 
   defp spoil(strategy) do
-    :sys.replace_state(strategy, &%{&1 | connections: "spoiled"})
+    :sys.replace_state(strategy, &put_in(&1.connections.entry, "spoiled"))
     send(strategy, {:gossip_peer, node()})
   end
 

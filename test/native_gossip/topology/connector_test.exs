@@ -9,7 +9,7 @@ defmodule NativeGossip.Topology.ConnectorTest do
   alias NativeGossip.Test.{Connecting, Topology}
 
   setup do
-    # As the strategy does: the tasks are linked.
+    # As the strategy does: the attempts are linked.
     Process.flag(:trap_exit, true)
 
     cluster = %State{
@@ -25,17 +25,23 @@ defmodule NativeGossip.Topology.ConnectorTest do
     receive do
       message ->
         case Connector.handle(connector, message) do
-          {outcome, node} -> {node, outcome, Connector.forget(connector, node)}
-          :ignore -> ended(connector)
+          {{outcome, node}, connector} -> {node, outcome, Connector.forget(connector, node)}
+          {:ignore, connector} -> ended(connector)
         end
     end
   end
 
   defp start(connector, node), do: Connector.start(connector, node, &Connecting.connect/2)
 
-  defp tasks do
-    {:links, links} = Process.info(self(), :links)
-    Enum.filter(links, &is_pid/1)
+  # Without own callbacks, attempts are tasks. These ask the test instead of dialling.
+  defp with_defaults(cluster) do
+    defaults = [connect: {Node, :connect, []}, list_nodes: {:erlang, :nodes, [:connected]}]
+    Connector.new(struct!(cluster, defaults))
+  end
+
+  defp start_task(connector, node) do
+    test = self()
+    Connector.start(connector, node, fn _cluster, node -> Topology.ask(test, node) end)
   end
 
   @tag :capture_log
@@ -52,9 +58,8 @@ defmodule NativeGossip.Topology.ConnectorTest do
     end
   end
 
-  @tag :capture_log
-  test "an attempt that crashes is an unreachable node", %{connector: connector} do
-    connector = start(connector, :a@host)
+  test "a task that crashes is an unreachable node", %{cluster: cluster} do
+    connector = cluster |> with_defaults() |> start_task(:a@host)
     assert_receive {:connect, :a@host, task}
     Process.exit(task, :kill)
     assert {:a@host, :unreachable, _} = ended(connector)
@@ -66,9 +71,9 @@ defmodule NativeGossip.Topology.ConnectorTest do
     refute_received {:connect, _, _}
   end
 
-  test "attempts are in flight side by side", %{connector: connector} do
+  test "tasks are in flight side by side", %{cluster: cluster} do
     nodes = for n <- 1..16, do: :"n#{n}@host"
-    connector = Enum.reduce(nodes, connector, &start(&2, &1))
+    connector = Enum.reduce(nodes, with_defaults(cluster), &start_task(&2, &1))
 
     tasks =
       for node <- nodes do
@@ -76,12 +81,11 @@ defmodule NativeGossip.Topology.ConnectorTest do
         task
       end
 
-    assert length(tasks()) == 16
-    send(List.last(tasks), {:answer, true})
+    send(List.last(tasks), {:answer, :ok})
     assert {:n16@host, :connected, connector} = ended(connector)
 
     # Its attempt has ended, so there may be another one.
-    start(connector, :n16@host)
+    start_task(connector, :n16@host)
     assert_receive {:connect, :n16@host, _}
   end
 
@@ -145,19 +149,29 @@ defmodule NativeGossip.Topology.ConnectorTest do
     end
   end
 
-  test "an attempt that a nodeup or nodedown has overtaken has no outcome", context do
-    connector = context.connector |> start(:a@host) |> Connector.forget(:a@host)
+  test "a task that a nodeup or nodedown has overtaken has no outcome", %{cluster: cluster} do
+    connector = cluster |> with_defaults() |> start_task(:a@host) |> Connector.forget(:a@host)
     assert_receive {:connect, :a@host, task}
-    send(task, {:answer, false})
+    send(task, {:answer, {:error, []}})
     assert_receive {:DOWN, _, _, ^task, _} = message
-    assert Connector.handle(connector, message) == :ignore
+    assert {:ignore, _} = Connector.handle(connector, message)
   end
 
-  test "an attempt that does not return is killed at its deadline, and the node is unreachable",
+  test "a task that does not return is killed at its deadline, and the node is unreachable",
        %{cluster: cluster} do
-    connector = start(%{Connector.new(cluster) | deadline: 500}, :a@host)
+    connector = start_task(%{with_defaults(cluster) | deadline: 500}, :a@host)
     assert_receive {:connect, :a@host, task}
     assert {:a@host, :unreachable, _} = ended(connector)
     refute Process.alive?(task)
+  end
+
+  test "an own callback has no deadline", %{connector: connector, cluster: cluster} do
+    connector = start(%{connector | deadline: 0}, :slow@host)
+    assert_receive {:connect, :slow@host, runner}
+
+    # A task that starts later is overdue later.
+    connector = start_task(%{connector | cluster: with_defaults(cluster).cluster}, :a@host)
+    assert {:a@host, :unreachable, _} = ended(connector)
+    assert Process.alive?(runner)
   end
 end

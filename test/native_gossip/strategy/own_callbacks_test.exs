@@ -1,0 +1,105 @@
+defmodule NativeGossip.Strategy.OwnCallbacksTest do
+  @moduledoc "A topology's own `connect` and `list_nodes` run as with the stock strategy."
+  use NativeGossip.Test.StrategyCase
+
+  alias NativeGossip.Dev.Await
+  alias NativeGossip.Diagnosis.Causes
+  alias NativeGossip.Test.Topology
+
+  @defaults [
+    connect: {:net_kernel, :connect_node, []},
+    list_nodes: {:erlang, :nodes, [:connected]}
+  ]
+
+  # A callback that tells the test, and then runs the function that it gets.
+  def obey(test, node \\ :any) do
+    send(test, {:called, node, self()})
+    receive do: ({:run, function} -> function.())
+  end
+
+  defp start_with(port, callback),
+    do: start(port, [], Keyword.put(@defaults, callback, {__MODULE__, :obey, [self()]}))
+
+  # Returns when the strategy has handled them.
+  defp announce(strategy, nodes) do
+    Enum.each(nodes, &send(strategy, {:gossip_peer, &1}))
+    :sys.get_state(strategy)
+  end
+
+  defp answer(node, function) do
+    assert_receive {:called, ^node, pid}
+    send(pid, {:run, function})
+    pid
+  end
+
+  test "calls of list_nodes take turns in one process", %{port: port} do
+    nodes = [:a@host, :b@host, :c@host]
+    port |> start_with(:list_nodes) |> announce(nodes)
+    assert [_one] = Enum.uniq(for _node <- nodes, do: answer(:any, fn -> nodes end))
+  end
+
+  test "a crash only fails its own attempt, and the process lasts", context do
+    strategy = start_with(context.port, :connect)
+    judged(context, strategy, [signed(name: "a@host")])
+    assert_receive {:called, :a@host, pid}
+    judged(context, strategy, [signed(name: "b@host")])
+
+    send(pid, {:run, fn -> raise "no database" end})
+    assert answer(:b@host, fn -> true end) == pid
+
+    assert_receive {:line, :info, "unable to connect to :a@host" <> _}
+    assert_receive {:line, :info, "connected to :b@host"}
+    assert {:connect_crashed, "** (RuntimeError) no database"} = Causes.last_attempt(:a@host)
+  end
+
+  test "no attempt is lost if a callback empties its mailbox, or its process dies", context do
+    context.port |> start_with(:connect) |> announce([:a@host, :b@host, :c@host])
+
+    answer(:a@host, fn -> receive(do: (_any -> false), after: (0 -> false)) end)
+
+    first =
+      answer(:b@host, fn -> spawn_link(fn -> exit(:linked) end) && Process.sleep(:infinity) end)
+
+    assert answer(:c@host, fn -> false end) != first
+  end
+
+  test "while a callback hangs, the topology goes on, and a node only waits once", context do
+    strategy = start_with(context.port, :connect)
+    announce(strategy, [:a@host, :b@host, :b@host, :gone@host, :b@host, :last@host])
+    send(strategy, {:nodedown, :gone@host, []})
+    assert_receive {:called, :a@host, pid}
+
+    sent = NativeGossip.status(strategy).counters.sent
+    Await.until("it sends", fn -> NativeGossip.counters(strategy).sent end, &(&1 > sent))
+
+    # Its outcome no longer counts, but the others still have to wait for it.
+    send(strategy, {:nodedown, :a@host, []})
+    announce(strategy, [])
+    refute_received {:called, _node, _pid}
+
+    for node <- [:b@host, :last@host] do
+      send(pid, {:run, fn -> false end})
+      assert_receive {:called, next, ^pid}
+      assert next == node
+    end
+  end
+
+  for traps? <- [false, true] do
+    test "a callback that hangs ends with the strategy, with trap_exit #{traps?}", context do
+      context.port |> start_with(:connect) |> announce([:a@host])
+      test = self()
+
+      pid =
+        answer(:a@host, fn ->
+          Process.flag(:trap_exit, unquote(traps?))
+          Topology.ask(test, :a@host)
+        end)
+
+      assert_receive {:connect, :a@host, ^pid}
+      monitor = Process.monitor(pid)
+      stop()
+      assert_receive {:DOWN, ^monitor, _, _, reason}
+      assert reason == unquote(if traps?, do: :killed, else: :shutdown)
+    end
+  end
+end
