@@ -10,6 +10,7 @@ defmodule NativeGossip.Diagnosis.Prober do
   alias NativeGossip.Diagnosis.Rules.StatusRules
   alias NativeGossip.Topology.{Cookie, Entry, Reporter}
   alias NativeGossip.Topology.Events.Throttle
+  alias NativeGossip.Util.Spawn
 
   # A probe that finds no cause is repeated after this time. By then, the next attempt may have
   # succeeded, or Erlang may have given its reason.
@@ -48,11 +49,11 @@ defmodule NativeGossip.Diagnosis.Prober do
   @impl true
   def handle_cast({:probe_due, %{node: name}}, %{entry: entry} = state) do
     prober = self()
-    _ = if dialled_by_erlang?(entry, name), do: spawn_link(fn -> examine(entry, name, prober) end)
+    examine = fn -> examine(entry, name, prober) end
+
+    # If the VM has no room for the probe, the core will ask again.
+    _ = if dialled_by_erlang?(entry, name), do: Spawn.if_room(examine, [:link])
     {:noreply, state}
-  rescue
-    # The VM has no room for another process. The core will ask again.
-    SystemLimitError -> {:noreply, state}
   end
 
   def handle_cast({:found, %{node: node} = result, new_problem?}, state) do

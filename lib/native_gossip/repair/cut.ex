@@ -5,6 +5,7 @@ defmodule NativeGossip.Repair.Cut do
 
   alias NativeGossip.Otp
   alias NativeGossip.Topology.{Connector, Distribution, Entry, LogFilter}
+  alias NativeGossip.Util.Spawn
 
   @type reason :: :down_after | :new_address
 
@@ -19,17 +20,20 @@ defmodule NativeGossip.Repair.Cut do
   @list_nodes {:erlang, :nodes, [:connected]}
 
   @doc """
-  Cuts the connection after a delay, in a process of its own.
+  Cuts the connection after a delay, in a process of its own. There is no cut if the VM has no
+  room for its processes.
 
   The strategy gets `{:cutting, node, reason}` at once, and `{:cut_expired, node}` a second after
   the cut, whether or not the connection has ended. If a :nodedown arrives between the two, the
   strategy reports it with this reason.
   """
-  @spec start(Entry.t(), node, reason, delay_ms :: non_neg_integer) :: pid
+  @spec start(Entry.t(), node, reason, delay_ms :: non_neg_integer) :: pid | nil
   def start(entry, node, reason, delay_ms) do
     send(entry.strategy, {:cutting, node, reason})
     sender = Distribution.senders()[node]
-    Process.spawn(fn -> run(entry, node, reason, sender, delay_ms) end, priority: :high)
+    cut = Spawn.if_room(fn -> run(entry, node, reason, sender, delay_ms) end, priority: :high)
+    if cut == nil, do: send(entry.strategy, {:cut_expired, node})
+    cut
   end
 
   defp run(entry, node, reason, sender, delay_ms) do
@@ -39,8 +43,8 @@ defmodule NativeGossip.Repair.Cut do
     # stay.
     if sender != nil and Distribution.senders()[node] == sender do
       socket = Otp.socket(sender)
-      _ = Process.spawn(fn -> clear_away(node, sender, socket, @reason_ms) end, priority: :high)
-      disconnect(entry, node, reason)
+      clear_away = fn -> clear_away(node, sender, socket, @reason_ms) end
+      if Spawn.if_room(clear_away, priority: :high), do: disconnect(entry, node, reason)
     end
   after
     Process.send_after(entry.strategy, {:cut_expired, node}, @reason_ms)

@@ -11,6 +11,7 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
   alias NativeGossip.Otp.Global
   alias NativeGossip.Repair.NameExchange
   alias NativeGossip.Topology.Reporter
+  alias NativeGossip.Util.Spawn
 
   # While this node's `global` is still working on the exchange, that may just be slow. So the
   # peer is then only asked at every fifth look.
@@ -26,12 +27,13 @@ defmodule NativeGossip.Repair.ExchangeWatcher do
 
   @doc """
   The caller gets `{ExchangeWatcher, pid, peer, :unfinished}` after each look that finds the
-  exchange unfinished. At the end, it gets the same with `:done`.
+  exchange unfinished. At the end, it gets the same with `:done`. Returns nil if the VM has no
+  room for the watcher.
   """
-  @spec start_link(peer :: node) :: pid
+  @spec start_link(peer :: node) :: pid | nil
   def start_link(peer) do
     watcher = %__MODULE__{peer: peer, guard: self()}
-    spawn_link(fn -> run(watcher) end)
+    Spawn.if_room(fn -> run(watcher) end, [:link])
   end
 
   @doc """

@@ -35,7 +35,8 @@ defmodule NativeGossip.Repair.GlobalGuard do
   @overdue_ms 12_000
   @stuck_check_ms 6_000
 
-  # * `watchers`: the `ExchangeWatcher` of each peer that is being watched.
+  # * `watchers`: the `ExchangeWatcher` of each peer that is being watched. It is nil if the VM
+  #   had no room for that process, and a later look then starts it.
   # * `done`: the connected peers whose watcher has finished.
   # * `unfinished`: when each peer's watcher first reported that the exchange is unfinished.
   # * `suspected`: the warnings that the last stuck check found, which the next one has to
@@ -88,8 +89,8 @@ defmodule NativeGossip.Repair.GlobalGuard do
   def handle_info({:nodeup, node}, state) when node != node(), do: {:noreply, wake(state, [node])}
   def handle_info({:nodedown, node}, state), do: {:noreply, state |> drop(node) |> wake([])}
 
-  def handle_info({:guarding, node}, state) when is_map_key(state.watchers, node) do
-    ExchangeWatcher.guarded(state.watchers[node])
+  def handle_info({:guarding, node}, state) do
+    if watcher = state.watchers[node], do: ExchangeWatcher.guarded(watcher)
     {:noreply, state}
   end
 
@@ -136,7 +137,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
       {:error, _busy} -> %{state | still?: false}
       # The repair is off: no topology wants it, or `global` can't be read.
       nil -> Enum.reduce(Map.keys(state.watchers), state, &drop(&2, &1))
-      sides -> %{compare(state, sides) | seen: sides}
+      sides -> %{compare(start_missing(state), sides) | seen: sides}
     end
   end
 
@@ -186,6 +187,11 @@ defmodule NativeGossip.Repair.GlobalGuard do
     %{state | watchers: Enum.into(new, state.watchers, &{&1, start_watcher(&1)})}
   end
 
+  defp start_missing(state) do
+    started = for {peer, nil} <- state.watchers, do: {peer, ExchangeWatcher.start_link(peer)}
+    %{state | watchers: Enum.into(started, state.watchers)}
+  end
+
   defp start_watcher(peer) do
     # Other versions read this message, so keep its format.
     _sent = Process.send({@name, peer}, {:guarding, node()}, [:noconnect, :nosuspend])
@@ -224,8 +230,8 @@ defmodule NativeGossip.Repair.GlobalGuard do
   # names it instead of the overdue peers.
   defp suspects([peer | _] = overdue) do
     case NameExchange.silent(peer) do
-      [] -> Enum.map(overdue, &{:global_stuck, %{node: &1, silent: false}})
-      silent -> Enum.map(silent, &{:global_stuck, %{node: &1, silent: true}})
+      {:ok, [_ | _] = silent} -> Enum.map(silent, &{:global_stuck, %{node: &1, silent: true}})
+      _none_or_no_room -> Enum.map(overdue, &{:global_stuck, %{node: &1, silent: false}})
     end
   end
 

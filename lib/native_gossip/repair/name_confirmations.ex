@@ -11,7 +11,7 @@ defmodule NativeGossip.Repair.NameConfirmations do
 
   alias NativeGossip.Otp.Global
   alias NativeGossip.Repair.NameExchange
-  alias NativeGossip.Util.Clock
+  alias NativeGossip.Util.{Clock, Spawn}
 
   # In ms. A connection counts as *old* after `@old_ms`. If the peer of a young connection is
   # silent, it may not have answered `global`'s first message yet, and this node can still lose
@@ -56,15 +56,17 @@ defmodule NativeGossip.Repair.NameConfirmations do
   confirmed its names, and it doesn't answer a ping now.
 
   Each peer that is pinged is also asked to confirm its names. Once it has answered that question,
-  later calls no longer ping it.
+  later calls no longer ping it. The result is an error if the VM has no room for the pings.
   """
-  @spec frozen() :: sides
+  @spec frozen() :: sides | {:error, term}
   def frozen do
     old = current(GenServer.call(__MODULE__, :old, :infinity))
     due = for {_peer, %{state: :done, locker: locker}} = question <- old, locker, do: question
-    silent = Global.silent(for({peer, _side} <- due, do: {node(), peer}), @ping_ms)
-    Enum.each(due, &request/1)
-    Map.take(old, for({_from, peer} <- silent, do: peer))
+
+    with {:ok, silent} <- Global.silent(for({peer, _side} <- due, do: {node(), peer}), @ping_ms) do
+      Enum.each(due, &request/1)
+      Map.take(old, for({_from, peer} <- silent, do: peer))
+    end
   end
 
   defp request(question), do: :gen_server.send_request(__MODULE__, {:ask, question})
@@ -87,13 +89,19 @@ defmodule NativeGossip.Repair.NameConfirmations do
     cond do
       state.settled[peer] == side -> {:reply, true, state}
       state.waiting[question] -> {:noreply, update_in(state.waiting[question], &[from | &1])}
-      true -> {:noreply, ask(state, question, from)}
+      ask(question) -> {:noreply, note_asked(state, question, from)}
+      # The VM has no room for the question. The caller will ask again.
+      true -> {:reply, false, state}
     end
   end
 
-  defp ask(state, {peer, side} = question, from) do
+  defp ask({peer, side} = question) do
     server = self()
-    spawn_link(fn -> send(server, {:answer, question, NameExchange.settled?(peer, side)}) end)
+    ask = fn -> send(server, {:answer, question, NameExchange.settled?(peer, side)}) end
+    Spawn.if_room(ask, [:link])
+  end
+
+  defp note_asked(state, {peer, _side} = question, from) do
     since = if old?(state, peer), do: state.since, else: Map.delete(state.since, peer)
     %{state | since: since, waiting: Map.put(state.waiting, question, [from])}
   end

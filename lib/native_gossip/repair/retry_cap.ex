@@ -19,6 +19,7 @@ defmodule NativeGossip.Repair.RetryCap do
 
   alias NativeGossip.Otp
   alias NativeGossip.Repair.TcpInfo
+  alias NativeGossip.Util.Spawn
 
   @tcp 6
   @user_timeout 18
@@ -85,7 +86,7 @@ defmodule NativeGossip.Repair.RetryCap do
       @untouched ->
         :ok = lift(cap)
         caller = self()
-        Process.spawn(fn -> hold(caller, sender, socket, capped) end, priority: :high)
+        Spawn.if_room(fn -> hold(caller, sender, socket, capped) end, priority: :high)
 
       _needless_or_not_ours ->
         :ok = lift(cap)

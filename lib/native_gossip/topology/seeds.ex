@@ -9,7 +9,7 @@ defmodule NativeGossip.Topology.Seeds do
   alias NativeGossip.Topology.{Entry, Loop, Reporter}
   alias NativeGossip.Topology.Events.Throttle
   alias NativeGossip.Topology.Seeds.{Dns, SeedList}
-  alias NativeGossip.Util.{Address, Clock}
+  alias NativeGossip.Util.{Address, Clock, Deadline}
 
   # A resolver only asks its second name server after 5 s, so this leaves time for that one to
   # answer.
@@ -44,7 +44,7 @@ defmodule NativeGossip.Topology.Seeds do
 
   @impl true
   def handle_info(:round, state) do
-    {state, pause} = if room?(), do: run_round(state), else: {state, @retry_ms}
+    {state, pause} = try_round(state)
     wait(pause)
     {:noreply, state}
   end
@@ -60,8 +60,16 @@ defmodule NativeGossip.Topology.Seeds do
   defp wait(pause) when pause <= @check_ms, do: Process.send_after(self(), :round, pause)
   defp wait(pause), do: Process.send_after(self(), {:check, pause - @check_ms}, @check_ms)
 
-  # A round of lookups starts processes. If the VM has no room for them, this one would crash
-  # again and again, and take the topology down.
+  # A round starts many linked processes, and fails if the VM has no room for one. That mustn't
+  # end this process, whose restarts would take the topology down.
+  defp try_round(state) do
+    case room?() and Deadline.within(:infinity, fn -> run_round(state) end) do
+      {%__MODULE__{} = state, pause} -> {state, pause}
+      _no_room -> {state, @retry_ms}
+    end
+  end
+
+  # A lookup that can't be started would look like a fault of the DNS.
   defp room?, do: :erlang.system_info(:process_count) < 0.99 * :erlang.system_info(:process_limit)
 
   # Names that have timed out take turns, but those that are back in the DNS go first. The round

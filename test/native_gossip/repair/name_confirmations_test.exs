@@ -30,7 +30,7 @@ defmodule NativeGossip.Repair.NameConfirmationsTest.Case do
 
     # A check has half a second to find frozen peers. On a busy machine, loading these modules
     # could use that up.
-    modules = [NameExchange, Otp, Otp.Global, Task.Supervised]
+    modules = [NameExchange, Otp, Otp.Global]
     :ok = Beam.call(new, :code, :ensure_modules_loaded, [modules])
 
     %{new: new, owner: owner, third: third, beams: [new, owner, third], epmd: epmd}
