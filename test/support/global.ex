@@ -2,6 +2,7 @@ defmodule NativeGossip.Test.Global do
   @moduledoc "Nodes on the loopback, and what a user sees of their `global`."
 
   alias NativeGossip.Dev.{Await, Beam, Epmd}
+  alias NativeGossip.Repair.NameExchange
 
   @type resolve :: (name :: term, pid, pid -> pid | :none)
 
@@ -121,6 +122,22 @@ defmodule NativeGossip.Test.Global do
     insert = fn state -> tap(state, fn _state -> :ets.insert(table, row) end) end
     _state = Beam.call(beam, :sys, :replace_state, [:global_name_server, insert])
     :ok
+  end
+
+  @doc "Makes a node refuse all calls by `:erpc`."
+  @spec refuse_calls(Beam.t()) :: :ok
+  def refuse_calls(beam) do
+    true = Beam.call(beam, :code, :unstick_mod, [:erpc])
+    _old = Beam.call(beam, Code, :put_compiler_option, [:ignore_module_conflict, true])
+    refusing = "defmodule :erpc, do: def(execute_call(_, _, _, _), do: exit(:refused))"
+    _modules = Beam.call(beam, Code, :compile_string, [refusing])
+    :ok
+  end
+
+  @doc "Tries to restart a stalled exchange, until that succeeds."
+  @spec keep_repairing(peer :: node, NameExchange.stall()) :: :restarted
+  def keep_repairing(peer, stall) do
+    with :postponed <- NameExchange.restart(peer, stall), do: keep_repairing(peer, stall)
   end
 
   @doc """

@@ -5,6 +5,7 @@ defmodule NativeGossip.Repair.Limits do
 
   alias NativeGossip.Options.Schema
   alias NativeGossip.Otp.Global
+  alias NativeGossip.Otp.Global.Restart
   alias NativeGossip.Repair.GlobalGuard
   alias NativeGossip.Topology.{Directory, Distribution, Entry}
   alias NativeGossip.Util.Deadline
@@ -54,7 +55,7 @@ defmodule NativeGossip.Repair.Limits do
     cond do
       not GlobalGuard.running?() -> [:application_stopped]
       not Global.takes_part?(node()) -> [:no_names]
-      Global.view(node()) != nil -> []
+      Global.view(node()) != nil and Restart.knows_tables?() -> []
       # `global` turns `connect_all` off by itself when the VM begins to stop.
       Distribution.stopping?() -> [:stopping]
       true -> [:unknown_otp]

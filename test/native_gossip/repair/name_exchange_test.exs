@@ -7,8 +7,10 @@ defmodule NativeGossip.Repair.NameExchangeTest do
 
   import NativeGossip.Test.Global
 
-  alias NativeGossip.Dev.{Await, Beam, Epmd}
+  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Lan}
+  alias NativeGossip.Otp
   alias NativeGossip.Repair.NameExchange
+  alias NativeGossip.Test.LateGreeting
 
   @moduletag :slow
 
@@ -104,6 +106,15 @@ defmodule NativeGossip.Repair.NameExchangeTest do
     end
   end
 
+  test "the status shows that it is off if this node's tables are unknown", %{a: a} do
+    Lan.join(a, port: FreePort.udp(), multicast_if: "127.0.0.1")
+    assert Lan.status(a).repairs_off == []
+
+    insert_row(a, :global_node_resources, {{:node, :newer}, %{}})
+    status = Await.until("it is off", fn -> Lan.status(a) end, &(&1.repairs_off == [:global]))
+    assert :unknown_otp in status.repair_limits
+  end
+
   # The last case leaves too little room for the repair's own pings.
   for {node, count} <- [a: 950, b: 950, a: 1022] do
     test "it is postponed while #{node} runs #{count} of 1024 processes", context do
@@ -125,6 +136,59 @@ defmodule NativeGossip.Repair.NameExchangeTest do
     assert restart(context) == :postponed
     assert owner(b, a.name) == a.name
   end
+
+  # Like a node in another language, it would never answer a request for the lock.
+  test "a third node that takes no calls neither postpones nor blocks it", context do
+    %{a: a, b: b, epmd: epmd} = context
+    third = start(epmd, "c", ~w(-connect_all false))
+    connect(a, third)
+    refuse_calls(third)
+    :ok = Beam.call(third, :sys, :suspend, [:global_name_server])
+
+    Await.until("it is repaired", fn -> restart(context) end, &(&1 == :restarted), within: 20_000)
+    Await.until("it has the name", fn -> owner(a, b.name) end, &(&1 == b.name))
+    assert register(b, :later) == :yes
+  end
+
+  # If `a` got to know `b` from the third node, the late answer of `b` would delete that lock.
+  test "a node that joins meanwhile can't introduce the pair, which would cost a lock", context do
+    %{a: a, b: b, epmd: epmd} = context
+    forget(b, a)
+    third = start(epmd, "c")
+    connect(b, third)
+    Await.until("those two are done", fn -> exchanges(third) end, &(&1 == %{b.name => :done}))
+
+    intercept(a, {LateGreeting, :hold, [b.name]})
+    {:stalled, stall} = progress(a, b)
+
+    repairer =
+      Beam.call(a, Kernel, :spawn, [NativeGossip.Test.Global, :keep_repairing, [b.name, stall]])
+
+    Await.until("it has restarted", fn -> exchanges(a) end, &(&1[b.name] == :working))
+
+    # However slow this test is, the repair mustn't get tired of waiting.
+    pause(a, repairer)
+    lock(b, :of_b, [a.name])
+
+    attempt = {:global, :lock_nodes_safely, 3}
+    1 = Beam.call(third, :erlang, :trace_pattern, [attempt, true, [:call_count]])
+    connect(a, third)
+
+    refused? = fn ->
+      Beam.call(third, :erlang, :trace_info, [attempt, :call_count]) >= {:call_count, 2}
+    end
+
+    introduced? = fn -> exchanges(a)[third.name] == :done end
+    Await.until("the third node has tried", fn -> refused?.() or introduced?.() end, & &1)
+    refute introduced?.()
+
+    LateGreeting.answer(a, :link)
+    release(a)
+    await_sync([a, b, third])
+    assert :of_b in locked(a)
+  end
+
+  defp exchanges(beam), do: Beam.call(beam, Otp.Global, :view, [beam.name]).exchanges
 
   test "it leaves no lock on a third node, although its caller lives on", context do
     %{a: a, b: b, stall: stall, epmd: epmd} = context

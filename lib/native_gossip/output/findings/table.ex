@@ -285,8 +285,9 @@ defmodule NativeGossip.Output.Findings.Table do
     {:global_stuck, :warning, [],
      "`global` keeps waiting for {node}, so nodes lack each other's names, and a singleton " <>
        "may run twice",
-     "#{overload()}. Otherwise look for a function that hangs while it resolves a name " <>
-       "conflict, and restart its node"},
+     "#{overload()}. If one is near its process limit, raise that with the flag +P. " <>
+       "Otherwise look for a function that hangs while it resolves a name conflict, and " <>
+       "restart its node"},
     {:mnesia_apart, :warning, [],
      "{node} is connected and in this node's Mnesia schema, but Mnesia doesn't run on both " <>
        "together",

@@ -165,6 +165,10 @@ defmodule NativeGossip.Diagnosis.Rules.AdviceTest do
     for seeds? <- [true, false], do: assert(fix(:alone, [], %Setup{seeds?: seeds?}) =~ "firewall")
   end
 
+  test "a repair of global may be waiting for a node at its process limit" do
+    assert fix(:global_stuck, [silent: false], %Setup{}) =~ ~r/CPU.*process limit/
+  end
+
   test "a filtered port may be one from a heartbeat, so IPv4 isn't known to work" do
     facts = [heard?: true, family: :inet, ipv6?: true]
     assert fix(:port_filtered, facts, %Setup{}) =~ "-proto_dist inet6_tcp"
