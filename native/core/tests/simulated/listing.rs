@@ -37,6 +37,18 @@ fn resolve_works_on_the_second_joined_interface_if_the_first_has_ipv6_privacy_ad
 }
 
 #[test]
+fn a_fallback_lists_its_own_interface_although_the_routes_prefer_another() {
+    let network = Plan::child().network;
+    let addresses = [(2, "10.0.0.2"), (3, "10.0.0.200")];
+    let mut peer = Machine::with("peer@two", required(), &addresses, &network);
+    let mut me = Machine::with("me@here", required(), &[(2, "10.0.0.1")], &network);
+    let packet = peer.next_packet(|packet| packet.by == Some(3) && packet.is_outside_group());
+    me.pass(secs(1));
+    me.hear("10.0.0.200", ip("10.0.0.255"), &packet);
+    assert_eq!(me.dials("peer@two"), Some(ip("10.0.0.200")));
+}
+
+#[test]
 fn resolve_takes_the_stand_in_from_the_interface_of_the_source() {
     // As getifaddrs lists them: IPv4 first. The source of a packet to ff05::/16 or to a seed isn't
     // link-local.
