@@ -348,7 +348,7 @@ defmodule NativeGossip.FindingTest do
     assert findings(status, alone?: false) == []
 
     assert [%{fix: fix}] = findings([last_refused: %{}], [])
-    assert fix == Table.fix(:alone)
+    assert fix == Finding.new(:alone, [], %Setup{}).fix
   end
 
   test "allow only warns on a node that is alone, and whose own name it excludes" do

@@ -36,6 +36,15 @@ defmodule NativeGossip.Cluster.Interfaces.GroupRouteTest do
     await_joined(ours, [])
   end
 
+  test "the log doesn't add that such a node is alone", %{host: host, beams: [ours, peer]} do
+    Namespace.ip(host.enter, ["route add blackhole 224.0.0.0/4"])
+    Enum.each([ours, peer], &Lan.join(&1, []))
+
+    # The peer has started later, and so its check comes later.
+    Await.until("its peer says so", fn -> alone(peer) end, &(&1 != []))
+    assert {Lan.warnings(ours), alone(ours)} == {[:route_refused], []}
+  end
+
   test "multicast_if overrides such a route", %{host: host, beams: beams} do
     Namespace.ip(host.enter, ["route add blackhole 224.0.0.0/4"])
     Enum.each(beams, &Lan.join(&1, multicast_if: "eth0"))
@@ -107,12 +116,13 @@ defmodule NativeGossip.Cluster.Interfaces.GroupRouteTest do
     Lan.join(listed, multicast_if: "127.0.0.1")
     Lan.join(routed, [])
 
-    alone = &Enum.filter(Lan.lines(&1, :info), fn line -> line =~ "[alone]" end)
-    assert [line] = Await.until("it says so", fn -> alone.(routed) end, &(&1 != []))
+    assert [line] = Await.until("it says so", fn -> alone(routed) end, &(&1 != []))
     assert line =~ ~r/only uses the loopback.*multicast_if/
     assert line in Enum.map(Lan.status(routed).findings, &to_string/1)
-    assert alone.(listed) == []
+    assert alone(listed) == []
   end
+
+  defp alone(beam), do: Enum.filter(Lan.lines(beam, :info), &(&1 =~ "[alone]"))
 
   defp await_joined(beam, names) do
     joined = fn -> for %{joined: true} = it <- Lan.status(beam).memberships, do: it.name end

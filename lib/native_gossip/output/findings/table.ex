@@ -312,8 +312,7 @@ defmodule NativeGossip.Output.Findings.Table do
        ~S|--child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'|},
     {:alone, :info, [:needs_config, :lone, :deaf, :last], "no other node is heard",
      "Check that another node runs, with a name and the same port, and that the firewalls " <>
-       "admit this host's network. " <>
-       "Between subnets, in clouds and on Kubernetes, set the option seeds"},
+       "admit this host's network. {if_dropped}"},
     {:start_held, :warning, [:last],
      "Await holds up this node's start: it waits for {awaited}, and is connected to {connected}",
      "Unless another finding names the cause, check that the missing nodes run"}

@@ -313,8 +313,8 @@ defmodule NativeGossip.Topology.Events.EventTable do
       telemetry: [:node, :alone],
       level: :info,
       meaning:
-        "this node has heard no peer 15 s after the start, although it has a name and no " <>
-          "seeds, and neither its options nor a lack of interfaces keep it on the loopback",
+        "this node has heard no peer 15 s after the start, although it has a name, no seeds " <>
+          "and no fault, and its options don't keep it on the loopback",
       fields: [
         {:broadcasts_refused, "boolean", "whether broadcasts arrived that its options refuse"},
         {:blocked, "list of strings", "the interfaces on which its own multicast fails"},

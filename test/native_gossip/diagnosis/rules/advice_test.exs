@@ -32,6 +32,7 @@ defmodule NativeGossip.Diagnosis.Rules.AdviceTest do
           setup_of(secret: @secret),
           setup_of(seeds: "10.0.0.6", port: 4000),
           setup_of(multicast_addr: "10.0.0.255"),
+          setup_of(multicast_addr: "255.255.255.255"),
           child(secret: nil),
           child(secret: @secret),
           child(secret: @secret, resolve: :any_network),
@@ -163,6 +164,24 @@ defmodule NativeGossip.Diagnosis.Rules.AdviceTest do
 
   test "a node may be alone because the firewall's rules are for another network" do
     for seeds? <- [true, false], do: assert(fix(:alone, [], %Setup{seeds?: seeds?}) =~ "firewall")
+  end
+
+  test "a node may be alone because multicast is dropped, even within its subnet" do
+    for facts <- [[], [unused: ["eth1"]], [blocked: ["eth1"]]], os <- [:linux, :nt] do
+      advice = &fix(:alone, facts, %{setup_of(&1) | os: os})
+      assert advice.([]) =~ ~r/Wi-Fi.*drop multicast.*seeds.*broadcast_fallback/
+
+      for config <- [[broadcast_fallback: true], [multicast_addr: "ff02::4747"]] do
+        assert advice.(config) =~ ~r/Wi-Fi.*drop multicast.*seeds/
+        refute advice.(config) =~ "broadcast_fallback"
+      end
+    end
+  end
+
+  test "a node that sends to 255.255.255.255 may be alone because of its route" do
+    advice = &fix(:alone, [], setup_of(multicast_addr: &1))
+    assert advice.("255.255.255.255") =~ ~r/one route.*subnet's broadcast address/
+    refute advice.("10.0.0.255") =~ ~r/route|drop multicast/
   end
 
   test "a repair of global may be waiting for a node at its process limit" do
