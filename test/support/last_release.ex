@@ -1,7 +1,7 @@
 defmodule NativeGossip.Test.LastRelease do
   @moduledoc "Builds the last release from git's history, so that tests can run it."
 
-  @commit "85e246c6"
+  @commit "4dbeaa8a"
 
   @doc "Why the last release can't be built, or nil. This is for the tag `:skip`."
   @spec missing :: String.t() | nil
