@@ -8,37 +8,44 @@ defmodule NativeGossip.Topology.CallbackQueue do
   # This struct is part of its owner's state. The owner traps exits, and passes its messages to
   # `handle/2`. The calls that wait stay here, and not in the mailbox of the *runner*. So they can
   # be dropped, a callback can't receive them, and they aren't lost if the runner dies.
+  #
+  # As with the stock strategy, a crash ends the runner, and so frees the locks and names of the
+  # call that has crashed. The next call gets a new runner.
 
-  alias NativeGossip.Util.Spawn
+  # In ms. A callback that traps exits has this long to return when its owner stops. The owner's
+  # supervisor waits 5 s.
+  @stop_ms 4_000
 
-  # In ms. A callback may trap exits. It then has this long to return when its owner stops.
-  @stop_ms 1_000
+  @enforce_keys [:patience]
+  defstruct @enforce_keys ++ [runner: nil, running: nil, waiting: [], overdue: nil]
 
-  defstruct runner: nil, running: nil, waiting: []
-
+  @typedoc "`overdue` is the node of the running call, once that has lasted `patience` ms."
   @type t :: %__MODULE__{
+          patience: non_neg_integer,
           runner: {pid, monitor :: reference} | nil,
           running: reference | nil,
-          waiting: [{reference, (() -> term)}]
+          waiting: [{reference, node, (() -> term)}],
+          overdue: node | nil
         }
 
   @doc """
-  Queues a call, which must not raise. The owner gets `{ref, result}`. The result is an error if
-  the runner dies during the call, or can't be started.
+  Queues the call for a node. The owner gets `{ref, result}`. The result is an error if the runner
+  dies during the call, or can't be started.
   """
-  @spec push(t, reference, (() -> term)) :: t
-  def push(queue, ref, call), do: run_next(%{queue | waiting: queue.waiting ++ [{ref, call}]})
+  @spec push(t, reference, node, (() -> term)) :: t
+  def push(queue, ref, node, call),
+    do: run_next(%{queue | waiting: queue.waiting ++ [{ref, node, call}]})
 
-  @doc "Drops these calls, unless they have begun."
-  @spec drop(t, [reference]) :: t
-  def drop(queue, refs),
-    do: %{queue | waiting: Enum.reject(queue.waiting, &(elem(&1, 0) in refs))}
+  @doc "Drops the call for a node, unless it has begun."
+  @spec drop(t, node) :: t
+  def drop(queue, node), do: %{queue | waiting: List.keydelete(queue.waiting, node, 1)}
 
   @spec handle(t, message :: term) :: t
-  def handle(%{running: ref} = queue, {ref, _result}), do: run_next(%{queue | running: nil})
+  def handle(%{running: ref} = queue, {ref, _result}),
+    do: run_next(%{queue | running: nil, overdue: nil})
 
-  # A process that a callback has linked to may take the runner down. The next call gets a new
-  # one.
+  def handle(%{running: ref} = queue, {:overdue, ref, node}), do: %{queue | overdue: node}
+
   def handle(%{runner: {_pid, monitor}} = queue, {:DOWN, monitor, _, _, reason}) do
     if queue.running, do: send(self(), {queue.running, {:error, reason}})
     %{queue | runner: nil}
@@ -62,7 +69,7 @@ defmodule NativeGossip.Topology.CallbackQueue do
     :ok
   end
 
-  defp run_next(%{running: nil, waiting: [{ref, call} | waiting]} = queue) do
+  defp run_next(%{running: nil, waiting: [{ref, node, call} | waiting]} = queue) do
     runner = queue.runner || start_runner()
 
     case runner do
@@ -70,20 +77,25 @@ defmodule NativeGossip.Topology.CallbackQueue do
       nil -> send(self(), {ref, {:error, :system_limit}})
     end
 
+    _timer = Process.send_after(self(), {:overdue, ref, node}, queue.patience)
     %{queue | runner: runner, running: ref, waiting: waiting}
   end
 
   defp run_next(busy_or_empty), do: busy_or_empty
 
+  # The runner is a task, because that logs its crash.
   defp start_runner do
     owner = self()
-    if pid = Spawn.if_room(fn -> serve(owner) end, [:link]), do: {pid, Process.monitor(pid)}
+    {:ok, pid} = Task.start_link(fn -> serve(owner) end)
+    {pid, Process.monitor(pid)}
+  rescue
+    SystemLimitError -> nil
   end
 
   defp serve(owner) do
     receive do
       {__MODULE__, ref, call} -> send(owner, {ref, call.()})
-      {:EXIT, ^owner, reason} -> exit(reason)
+      {:EXIT, ^owner, _reason} -> exit(:shutdown)
       _left_by_a_callback -> :ok
     end
 

@@ -5,7 +5,7 @@ defmodule NativeGossip.Topology.Connections do
   # of the strategy's state. The strategy traps exits, and passes unknown messages to `handle/2`.
 
   alias NativeGossip.Native
-  alias NativeGossip.Topology.{Connector, Cookie, Entry}
+  alias NativeGossip.Topology.{Connector, Cookie, Entry, Reporter}
 
   # libcluster's default.
   @list_nodes {:erlang, :nodes, [:connected]}
@@ -91,6 +91,7 @@ defmodule NativeGossip.Topology.Connections do
 
   def handle(connections, message) do
     {outcome, connector} = Connector.handle(connections.connector, message)
+    publish_warnings(connections.entry, Connector.warnings(connector))
     connections = %{connections | connector: connector}
 
     case outcome do
@@ -102,6 +103,13 @@ defmodule NativeGossip.Topology.Connections do
 
   @spec stop(t) :: :ok
   def stop(connections), do: Connector.stop(connections.connector)
+
+  defp publish_warnings(entry, warnings) do
+    if warnings != Entry.note(entry, :callback_warnings) do
+      Entry.put_note(entry, :callback_warnings, warnings)
+      Enum.each(warnings, &Reporter.report(entry, &1))
+    end
+  end
 
   # A custom `connect` may succeed without an Erlang connection, and then no :nodedown will come.
   defp report_connected(connections, node) do

@@ -5,17 +5,15 @@ defmodule NativeGossip.Topology.Connector do
   # `CallbackQueue` instead. The core limits their number. The owner traps exits and passes
   # unknown messages to `handle/2`.
 
-  require Logger
-
   alias Cluster.Strategy.State
-  alias NativeGossip.Topology.{CallbackQueue, Distribution, Entry, LogFilter}
+  alias NativeGossip.Topology.{CallbackQueue, Distribution, Entry, Event, LogFilter}
 
   # Erlang allows up to three periods of `net_setuptime` (7 s by default) to set up a connection.
-  # A task gets one more, for the strategy's dry run.
+  # An attempt gets one more, for the strategy's dry run, and is *overdue* after that.
   @periods 4
 
-  @enforce_keys [:cluster, :deadline]
-  defstruct @enforce_keys ++ [attempts: %{}, queue: %CallbackQueue{}]
+  @enforce_keys [:cluster, :deadline, :queue]
+  defstruct @enforce_keys ++ [attempts: %{}]
 
   @type t :: %__MODULE__{attempts: %{reference => node}, queue: CallbackQueue.t()}
 
@@ -23,8 +21,10 @@ defmodule NativeGossip.Topology.Connector do
   @type connect :: (State.t(), node -> :ok | {:error, term})
 
   @spec new(State.t()) :: t
-  def new(cluster),
-    do: %__MODULE__{cluster: cluster, deadline: @periods * Distribution.setup_time()}
+  def new(cluster) do
+    deadline = @periods * Distribution.setup_time()
+    %__MODULE__{cluster: cluster, deadline: deadline, queue: %CallbackQueue{patience: deadline}}
+  end
 
   @spec start(t, node, connect) :: t
   def start(%{cluster: cluster} = connector, node, connect) do
@@ -49,22 +49,9 @@ defmodule NativeGossip.Topology.Connector do
 
   defp enqueue(%{cluster: cluster} = connector, node, connect) do
     ref = make_ref()
-    queue = CallbackQueue.push(connector.queue, ref, fn -> survive(cluster, node, connect) end)
+    call = fn -> attempt(cluster, node, connect) end
+    queue = CallbackQueue.push(connector.queue, ref, node, call)
     %{connector | attempts: Map.put(connector.attempts, ref, node), queue: queue}
-  end
-
-  # The queue's process outlasts a crash, so this logs it as a task would.
-  defp survive(cluster, node, connect) do
-    attempt(cluster, node, connect)
-  catch
-    kind, reason ->
-      Logger.error(
-        "The attempt of topology #{inspect(cluster.topology)} to connect to #{inspect(node)} " <>
-          "crashed\n" <> Exception.format(kind, reason, __STACKTRACE__),
-        crash_reason: {Exception.normalize(kind, reason, __STACKTRACE__), __STACKTRACE__}
-      )
-
-      {:error, :crashed}
   end
 
   @doc """
@@ -72,9 +59,9 @@ defmodule NativeGossip.Topology.Connector do
   One that waits for its turn is dropped. If one is running, `handle/2` will ignore its outcome.
   """
   @spec forget(t, node) :: t
-  def forget(%{attempts: attempts, queue: queue} = connector, node) do
-    refs = for {ref, ^node} <- attempts, do: ref
-    %{connector | attempts: Map.drop(attempts, refs), queue: CallbackQueue.drop(queue, refs)}
+  def forget(connector, node) do
+    attempts = Map.reject(connector.attempts, fn {_ref, other} -> other == node end)
+    %{connector | attempts: attempts, queue: CallbackQueue.drop(connector.queue, node)}
   end
 
   @doc """
@@ -101,6 +88,11 @@ defmodule NativeGossip.Topology.Connector do
     do: {:unreachable, attempts[ref]}
 
   defp outcome(_attempts, _other), do: :ignore
+
+  @doc "The warning about a call of the topology's own callbacks that is overdue, if any."
+  @spec warnings(t) :: [Event.t()]
+  def warnings(%{queue: %{overdue: nil}}), do: []
+  def warnings(%{queue: %{overdue: node}}), do: [{:callback_slow, %{node: node}}]
 
   @doc "Ends the process that runs the topology's own callbacks."
   @spec stop(t) :: :ok

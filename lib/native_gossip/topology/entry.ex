@@ -6,7 +6,7 @@ defmodule NativeGossip.Topology.Entry do
   # |---|---|
   # | `:entry` | the strategy, once |
   # | `{:process, role}` | each process, when it starts |
-  # | `{:note, subject}` | a helper, for the status |
+  # | `{:note, subject}` | the strategy or a helper, for the status |
   #
   # `Dialler` owns the contents of `dials`. Both tables are deleted when the strategy stops.
 
@@ -48,7 +48,7 @@ defmodule NativeGossip.Topology.Entry do
 
   @type role :: :loop | :reporter | :watchdog | :prober
 
-  @type subject :: :seeds | :seed_warnings | :socket_limits | :mnesia_apart
+  @type subject :: :seeds | :seed_warnings | :callback_warnings | :socket_limits | :mnesia_apart
 
   @doc "Creates the entry of the calling strategy."
   @spec new(State.t(), Native.t(), Options.t(), [Event.t()]) :: t

@@ -1,7 +1,7 @@
 defmodule NativeGossip.Repair.CutTest do
   use ExUnit.Case, async: true
 
-  alias NativeGossip.Dev.{Beam, Epmd, FreePort, Inside, Lan}
+  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, Lan, OsProcess}
   alias NativeGossip.Test.{Connecting, Global}
 
   @moduletag :slow
@@ -45,6 +45,28 @@ defmodule NativeGossip.Repair.CutTest do
     [a, b] = pair(disconnect: {Connecting, :disconnect, []})
     refute Beam.call(a, :erlang, :module_loaded, [Connecting])
     assert cut(a, b, "") == []
+  end
+
+  test "down_after cuts a frozen peer while its attempt hangs in list_nodes" do
+    epmd = Epmd.start_link(address: "127.0.0.1")
+    [a, b] = for name <- ~w(a b), do: Global.start(epmd, name, ~w(-kernel net_ticktime 3600))
+    config = [port: FreePort.udp(), multicast_if: "127.0.0.1"]
+    hang = {Process, :sleep, [:infinity]}
+
+    spec = [
+      strategy: NativeGossip.Strategy,
+      config: [down_after: 2_000] ++ config,
+      list_nodes: hang
+    ]
+
+    :ok = Beam.call(a, Inside, :start_cluster, [[lan: spec]])
+    Lan.join(b, config)
+    Await.until("it is heard", fn -> Beam.call(a, NativeGossip, :peers, [:lan]) end, &(&1 != []))
+    Global.connect(a, b)
+
+    OsProcess.freeze(b.os_pid)
+    on_exit(fn -> OsProcess.kill(b.os_pid) end)
+    Await.until("it is cut", fn -> Beam.connected(a) end, &(&1 == []))
   end
 
   test "down_after calls a disconnect, which may refuse, but not an own list_nodes" do

@@ -38,14 +38,16 @@ defmodule NativeGossip.Strategy.OwnCallbacksTest do
     assert [_one] = Enum.uniq(for _node <- nodes, do: answer(:any, fn -> nodes end))
   end
 
-  test "a crash only fails its own attempt, and the process lasts", context do
+  test "a crash only fails its own attempt, and frees its locks", context do
     strategy = start_with(context.port, :connect)
     judged(context, strategy, [signed(name: "a@host")])
     assert_receive {:called, :a@host, pid}
     judged(context, strategy, [signed(name: "b@host")])
 
-    send(pid, {:run, fn -> raise "no database" end})
-    assert answer(:b@host, fn -> true end) == pid
+    lock = fn -> :global.set_lock({:join, self()}, [node()], 0) end
+    send(pid, {:run, fn -> lock.() && raise "no database" end})
+    answer(:b@host, fn -> true end)
+    Await.until("the lock is free", lock, & &1)
 
     assert_receive {:line, :info, "unable to connect to :a@host" <> _}
     assert_receive {:line, :info, "connected to :b@host"}
@@ -84,7 +86,22 @@ defmodule NativeGossip.Strategy.OwnCallbacksTest do
     end
   end
 
+  test "a call that is overdue goes on, and is a finding until it returns", context do
+    strategy = start_with(context.port, :connect)
+    :sys.replace_state(strategy, &put_in(&1.connections.connector.queue.patience, 0))
+    announce(strategy, [:a@host])
+    assert_receive {:line, :warning, "[callback_slow] " <> line}
+    assert line =~ ":a@host"
+
+    found? = fn -> Enum.any?(NativeGossip.status(:lan).findings, &(&1.code == :callback_slow)) end
+    assert found?.()
+    answer(:a@host, fn -> true end)
+    Await.until("it is over", found?, &not/1)
+  end
+
   for traps? <- [false, true] do
+    if traps?, do: @tag(:slow)
+
     test "a callback that hangs ends with the strategy, with trap_exit #{traps?}", context do
       context.port |> start_with(:connect) |> announce([:a@host])
       test = self()

@@ -13,7 +13,7 @@ defmodule NativeGossip.Diagnosis.Rules.EventRules do
   @no_interface Table.tagged(:no_interface)
   @unreachable [:peer_unreachable, :peer_still_unreachable]
   @named_as_findings ~w(
-    name_shared global_stuck mnesia_apart seeds_cut seed_unresolved
+    name_shared callback_slow global_stuck mnesia_apart seeds_cut seed_unresolved
   )a
 
   @spec level(Event.name(), fields :: map) :: :debug | :info | :warning

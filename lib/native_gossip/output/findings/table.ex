@@ -282,6 +282,11 @@ defmodule NativeGossip.Output.Findings.Table do
     {:fell_silent, :warning, [:deaf], "{node} is connected, but its heartbeats have stopped",
      "Check that the node isn't frozen or cut off. " <>
        "If it answers, check the switch (IGMP snooping needs a querier)"},
+    {:callback_slow, :warning, [],
+     "the topology's connect or list_nodes function still runs for {node}, and all other " <>
+       "attempts to connect wait for it",
+     "Nothing to do if it needs that long, as to copy tables. If it hangs, restart this node, " <>
+       "and give the function a timeout"},
     {:global_stuck, :warning, [],
      "`global` keeps waiting for {node}, so nodes lack each other's names, and a singleton " <>
        "may run twice",

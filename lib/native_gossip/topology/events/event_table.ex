@@ -217,6 +217,14 @@ defmodule NativeGossip.Topology.Events.EventTable do
       fields: @connected,
       optional: [{:silent, "boolean", "whether the node doesn't answer, and so holds up others"}]
     ],
+    callback_slow: [
+      telemetry: [:callback, :slow],
+      level: :warning,
+      meaning:
+        "the topology's own `connect` or `list_nodes` has run for four times `net_setuptime`, " <>
+          "by default 28 s",
+      fields: @connected
+    ],
     mnesia_apart: [
       telemetry: [:mnesia, :apart],
       level: :warning,

@@ -40,9 +40,14 @@ impl Peers {
         self.table.values().filter_map(|peer| peer.connection().lost_at()).max()
     }
 
-    /// The connected peers, and for how long each wasn't heard.
+    /// The peers that may be connected, and for how long each wasn't heard. With a custom
+    /// `list_nodes`, a connection is only reported when its attempt ends. That attempt may hang on
+    /// the peer, or wait for one that does.
     pub(crate) fn roll(&self, now: Time) -> Vec<(NodeName, Duration)> {
-        let connected = self.table.iter().filter(|(_, peer)| peer.connection().is_up());
+        let connected = self.table.iter().filter(|(_, peer)| {
+            let connection = peer.connection();
+            connection.is_up() || (self.has_custom_connect() && !connection.is_idle())
+        });
         connected.map(|(node, peer)| (node.clone(), peer.unheard_for(now))).collect()
     }
 
