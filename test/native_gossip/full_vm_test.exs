@@ -61,6 +61,19 @@ defmodule NativeGossip.FullVmTest do
     assert Beam.call(a, Process, :alive?, [guard])
   end
 
+  test "the guard stays alert for as long as it can't look", context do
+    join(context.a, [])
+
+    code = """
+    leaving.(0, fn ->
+      for _look <- 1..20, do: send(GlobalGuard, :look)
+      :sys.get_state(GlobalGuard).looks_left
+    end)
+    """
+
+    assert run(context, code) > 0
+  end
+
   test "the pings of a stuck check or a repair fail, but don't end their caller", context do
     join(context.a, repair: false)
     code = "for free <- 0..12, do: leaving.(free, fn -> NameExchange.silent(peer) end)"

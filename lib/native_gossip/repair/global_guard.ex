@@ -95,7 +95,7 @@ defmodule NativeGossip.Repair.GlobalGuard do
   end
 
   def handle_info(:look, state) do
-    state = %{state | look_scheduled?: false} |> count_look() |> look()
+    state = look(%{state | look_scheduled?: false})
     {:noreply, if(alert?(state) or state.watchers != %{}, do: schedule_look(state), else: state)}
   end
 
@@ -134,10 +134,17 @@ defmodule NativeGossip.Repair.GlobalGuard do
 
   defp look(state) do
     case if(wanted?(), do: Deadline.within(@answer_ms, &NameExchange.readable_sides/0)) do
-      {:error, _busy} -> %{state | still?: false}
+      # This look doesn't count, or a VM that is full for long would end the alert.
+      {:error, _busy_or_full} ->
+        %{state | still?: false}
+
       # The repair is off: no topology wants it, or `global` can't be read.
-      nil -> Enum.reduce(Map.keys(state.watchers), state, &drop(&2, &1))
-      sides -> %{compare(start_missing(state), sides) | seen: sides}
+      nil ->
+        Enum.reduce(Map.keys(state.watchers), count_look(state), &drop(&2, &1))
+
+      sides ->
+        state = state |> count_look() |> start_missing() |> compare(sides)
+        %{state | seen: sides}
     end
   end
 

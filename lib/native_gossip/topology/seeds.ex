@@ -65,6 +65,7 @@ defmodule NativeGossip.Topology.Seeds do
   defp try_round(state) do
     case room?() and Deadline.within(:infinity, fn -> run_round(state) end) do
       {%__MODULE__{} = state, pause} -> {state, pause}
+      {:error, other_crash} when is_binary(other_crash) -> raise other_crash
       _no_room -> {state, @retry_ms}
     end
   end

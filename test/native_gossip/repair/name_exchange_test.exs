@@ -188,6 +188,26 @@ defmodule NativeGossip.Repair.NameExchangeTest do
     assert :of_b in locked(a)
   end
 
+  # Otherwise only `b` could begin the exchange, and a node that joins can keep it from that.
+  test "after the greetings, it only keeps the lock on third nodes", context do
+    %{a: a, b: b, stall: stall, epmd: epmd} = context
+    third = start(epmd, "c", ~w(-connect_all false))
+    connect(a, third)
+    pause(a, Beam.call(a, Otp.Global, :view, [a.name]).locker)
+
+    Beam.call(a, Kernel, :spawn, [NativeGossip.Test.Global, :keep_repairing, [b.name, stall]])
+    Await.until("it has restarted", fn -> exchanges(a) end, &(&1[b.name] == :working))
+
+    holders = fn beam ->
+      for {:global, _id, holders} <- Beam.call(beam, :ets, :tab2list, [:global_locks]),
+          {pid, _monitor} <- holders,
+          node(pid) == a.name,
+          do: pid
+    end
+
+    Await.until("it is released", fn -> Enum.map([a, third], holders) end, &match?([[], [_]], &1))
+  end
+
   defp exchanges(beam), do: Beam.call(beam, Otp.Global, :view, [beam.name]).exchanges
 
   test "it leaves no lock on a third node, although its caller lives on", context do
