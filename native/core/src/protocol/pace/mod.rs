@@ -225,7 +225,7 @@ impl Pace {
     }
 
     /// Cuts the present gap to this length, but not below the [`search_gap`](Self::search_gap),
-    /// which keeps the cluster within its budget.
+    /// which keeps the cluster within its budget. Above 200 nodes, that exceeds 2 s.
     pub(crate) fn limit_gap(&mut self, longest: Duration) {
         self.gap.cap(longest.max(self.search_gap()));
     }
