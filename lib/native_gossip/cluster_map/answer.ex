@@ -76,7 +76,7 @@ defmodule NativeGossip.ClusterMap.Answer do
       port: Enum.find_value(snapshots, & &1.setup.udp_port),
       seeds: Enum.any?(snapshots, & &1.setup.seeds?),
       seeds_answer: Enum.any?(statuses, &seeds_answer?/1),
-      loopback_only: Enum.any?(snapshots, & &1.setup.loopback_only?),
+      loopback_only: Enum.any?(snapshots, & &1.setup.loopback_chosen?),
       faults: Enum.filter(findings, &Map.has_key?(&1.facts, :fault)),
       refused: Enum.flat_map(statuses, &recent_refusals/1),
       hears: Enum.map(peers, &Peer.to_map/1),
@@ -118,7 +118,7 @@ defmodule NativeGossip.ClusterMap.Answer do
   """
   @spec setup(t | nil, like :: Setup.t()) :: Setup.t()
   def setup(%{port: port} = answer, _like) when port != nil,
-    do: %Setup{udp_port: port, seeds?: answer.seeds, loopback_only?: answer.loopback_only}
+    do: %Setup{udp_port: port, seeds?: answer.seeds, loopback_chosen?: answer.loopback_only}
 
   def setup(_unknown, like), do: like
 

@@ -66,7 +66,7 @@ defmodule NativeGossip.Diagnosis.Rules.EventRules do
   defp observed(name, _fields) when name in [:node_unnamed, :node_stopped], do: {:not_alive, []}
 
   defp observed(:node_alone, fields),
-    do: {:alone, Map.put(fields, :loopback_only?, fields.loopback_only)}
+    do: {:alone, Map.put(fields, :joined_loopback?, fields.loopback_only)}
 
   defp observed(:twin_awaited, fields), do: {:twin, Map.put(fields, :waiting, true)}
   defp observed(name, %{probing: true}) when name in @unreachable, do: nil

@@ -162,7 +162,7 @@ defmodule NativeGossip.Diagnosis.Rules.StatusRules do
       blocked: Enum.uniq(AloneCheck.blocked(status) ++ blocked),
       broadcasts_refused: AloneCheck.broadcasts_refused?(status),
       local_only?: Enum.any?(findings, &(&1.code == :local_only)),
-      loopback_only?: not setup.seeds? and AloneCheck.joined_loopback?(status),
+      joined_loopback?: not setup.seeds? and AloneCheck.joined_loopback?(status),
       own_seeds?: AloneCheck.own_seeds?(status),
       unused: AloneCheck.unused(status)
     ]

@@ -13,7 +13,7 @@ defmodule NativeGossip.Output.Findings.Table do
   # |---|---|---|
   # | `:foreign` | is about packets that may come from another cluster | its event waits while the node starts, and the doctor may only note it |
   # | `:unreadable` | is one of those, whose sender has another secret or another strategy | it is an info if the node has peers |
-  # | `:own_multicast` | says that this host's multicast fails | `alone` names the interface, and seeds or the fallback excuse it |
+  # | `:own_multicast` | says that this host's multicast fails | `alone` names the interface, and the doctor lets the fallback excuse it |
   # | `:seeds_excuse` | says that this host's multicast fails, or that its route stops it | it is `expected` on a node that can rely on seeds |
   # | `:no_interface` | says that this host has no interface for the group | its advice considers the other IP family |
   # | `:deaf` | says that heartbeats don't arrive | a duplicate of the topology that hears them gives the status instead |

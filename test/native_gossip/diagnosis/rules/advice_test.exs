@@ -99,9 +99,11 @@ defmodule NativeGossip.Diagnosis.Rules.AdviceTest do
       if setup.started_by == :mix, do: refute(fix =~ "vm.args")
       if setup.os != :nt, do: refute(fix =~ "Windows")
 
-      if setup.loopback_only? and code in [:alone, :no_echo, :fell_silent],
+      if setup.loopback_chosen? and code in [:no_echo, :fell_silent],
         do: refute(fix =~ "firewall")
     end
+
+    refute fix(:alone, [joined_loopback?: true], %Setup{}) =~ "firewall"
   end
 
   # The map cuts a text at 600 characters.
