@@ -62,8 +62,9 @@ defmodule NativeGossip.Repair.NameConfirmations do
   def frozen do
     old = current(GenServer.call(__MODULE__, :old, :infinity))
     due = for {_peer, %{state: :done, locker: locker}} = question <- old, locker, do: question
+    paths = for {peer, _side} <- due, do: {node(), peer}
 
-    with {:ok, silent} <- Global.silent(for({peer, _side} <- due, do: {node(), peer}), @ping_ms) do
+    with {:ok, silent} <- Global.silent(paths, @ping_ms) do
       Enum.each(due, &request/1)
       Map.take(old, for({_from, peer} <- silent, do: peer))
     end
