@@ -24,7 +24,7 @@ defmodule NativeGossip.Topology.CallbackQueue do
           patience: non_neg_integer,
           runner: {pid, monitor :: reference} | nil,
           running: reference | nil,
-          waiting: [{reference, node, (() -> term)}],
+          waiting: [{reference, node, (... -> term)}],
           overdue: node | nil
         }
 
@@ -32,7 +32,7 @@ defmodule NativeGossip.Topology.CallbackQueue do
   Queues the call for a node. The owner gets `{ref, result}`. The result is an error if the runner
   dies during the call, or can't be started.
   """
-  @spec push(t, reference, node, (() -> term)) :: t
+  @spec push(t, reference, node, (... -> term)) :: t
   def push(queue, ref, node, call),
     do: run_next(%{queue | waiting: queue.waiting ++ [{ref, node, call}]})
 

@@ -4,7 +4,7 @@ defmodule NativeGossip.Util.Spawn do
   # then would crash again after each restart, until its supervisor gave up and stopped the node.
 
   @doc "Starts a process. Returns nil if the VM has no room for it."
-  @spec if_room((() -> term), [:link | {:priority, :low | :normal | :high | :max}]) :: pid | nil
+  @spec if_room((... -> term), [:link | {:priority, :low | :normal | :high | :max}]) :: pid | nil
   def if_room(function, options \\ []) do
     :erlang.spawn_opt(function, options)
   rescue
