@@ -32,7 +32,7 @@ defmodule NativeGossip.Topology.Connector do
       Entry.builtin?(cluster.connect) and Entry.builtin?(cluster.list_nodes) ->
         start_task(connector, node, connect)
 
-      # One outcome answers both, so the queue never has a node twice.
+      # The node's earlier attempt will be reported, so the queue needn't have it twice.
       node in Map.values(connector.attempts) ->
         connector
 

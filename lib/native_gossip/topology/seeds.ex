@@ -70,7 +70,7 @@ defmodule NativeGossip.Topology.Seeds do
     end
   end
 
-  # A lookup that can't be started would look like a fault of the DNS.
+  # No round begins in a full VM, where its lookups would fail and look like a fault of the DNS.
   defp room?, do: :erlang.system_info(:process_count) < 0.99 * :erlang.system_info(:process_limit)
 
   # Names that have timed out take turns, but those that are back in the DNS go first. The round
