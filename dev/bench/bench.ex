@@ -4,6 +4,7 @@ defmodule NativeGossip.Bench do
   """
   alias NativeGossip.Bench
   alias NativeGossip.Bench.{Benchmark, Machine, Plots, Table}
+  alias NativeGossip.Dev.Isolation
 
   @benchmarks [
     Bench.Recovery,
@@ -37,6 +38,7 @@ defmodule NativeGossip.Bench do
         Plots.draw()
 
       {:run, runs, write?} ->
+        :ok = Isolation.setup()
         runs = Enum.filter(runs, fn {module, _} -> may_run?(module) end)
         runs |> Enum.flat_map(fn {module, _} -> module.about().examples end) |> build()
         Enum.each(runs, fn {module, arguments} -> measure(module, arguments, write?) end)

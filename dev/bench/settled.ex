@@ -71,8 +71,8 @@ defmodule NativeGossip.Bench.Settled do
   @spec boot(way, peers :: pos_integer, keyword) :: {Beam.t(), :inet.port_number()}
   def boot(way, peers, config \\ []) do
     port = FreePort.udp()
-    # No epmd has this port: attempts to connect fail.
-    beam = Beam.start_link(epmd_port: FreePort.tcp())
+    # It has no epmd, so attempts to connect fail.
+    beam = Beam.start_link()
     :ok = Beam.call(beam, Inside, :become, [:"settled@127.0.0.1"])
     :ok = Beam.call(beam, __MODULE__, :begin, [way, port, peers, config])
     {beam, port}

@@ -19,14 +19,14 @@ defmodule NativeGossip.Dev.Epmd do
   @doc """
   Starts it; it ends with the calling process.
 
-  Options: `:enter`, a command line in front of it, as that of `nsenter`;
-  `:port` (a free one); `:address` to listen on (all).
+  Options: `:port` (a free one), and `:enter`, a command line in front of it that enters a network
+  namespace. Without that, it only listens on the loopback.
   """
   @spec start_link(keyword) :: t
   def start_link(options \\ []) do
     enter = Keyword.get(options, :enter, [])
     port = Keyword.get_lazy(options, :port, &FreePort.tcp/0)
-    address = if address = options[:address], do: ["-address", address], else: []
+    address = if enter == [], do: ~w(-address 127.0.0.1), else: []
     epmd = [executable(), "-port", Integer.to_string(port)]
     [program | arguments] = enter ++ [find("sh"), "-c", @watch, "sh"] ++ epmd ++ address
 

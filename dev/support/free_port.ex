@@ -16,7 +16,7 @@ defmodule NativeGossip.Dev.FreePort do
   def udp, do: free(&:gen_udp.open/1, &:gen_udp.close/1)
 
   @spec tcp :: :inet.port_number()
-  def tcp, do: free(&:gen_tcp.listen(&1, []), &:gen_tcp.close/1)
+  def tcp, do: free(&:gen_tcp.listen(&1, ip: :loopback), &:gen_tcp.close/1)
 
   defp free(open, close) do
     _started_or_running = Agent.start(fn -> [] end, name: __MODULE__)

@@ -5,7 +5,7 @@ defmodule NativeGossip.Docs.EffectsTest do
   alias NativeGossip.Test.Global
 
   test "the manual's commands remove all that we add to Logger, and nodes still connect" do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     [one, _other] = beams = for name <- ~w(a b), do: Global.start(epmd, name)
 
     commands = Regex.scan(~r/:logger\.remove_\w+\(.+?\)/, File.read!("docs/effects.md"))

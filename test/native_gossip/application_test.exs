@@ -8,7 +8,7 @@ defmodule NativeGossip.ApplicationTest do
   @page "docs/application.md"
 
   setup do
-    %{epmd: Epmd.start_link(address: "127.0.0.1"), port: FreePort.udp()}
+    %{epmd: Epmd.start_link(), port: FreePort.udp()}
   end
 
   defp boot(epmd, name, options \\ []) do
@@ -90,7 +90,7 @@ defmodule NativeGossip.ApplicationTest do
   test "an application that is only loaded is started with its first topology", context do
     [beam, stranger] = [
       boot(context.epmd, "a", applications: []),
-      boot(context.epmd, "b", cookie: "another")
+      boot(context.epmd, "b", cookie: :another)
     ]
 
     Enum.each([beam, stranger], &start_child(&1, context.port))

@@ -17,7 +17,7 @@ defmodule NativeGossip.AwaitTest do
   end
 
   test "an application starts once its cluster is there, or after the timeout" do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
 
     [a, b] =
       for name <- ~w(a b), do: Beam.start_link(name: "#{name}@127.0.0.1", epmd_port: epmd.port)
@@ -77,7 +77,7 @@ defmodule NativeGossip.AwaitTest do
   end
 
   test "it waits until global has the names of the connected nodes" do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     [old, new] = for name <- ~w(old new), do: Global.start(epmd, name)
     :yes = Global.register(old, :singleton)
     Global.lock(old)
@@ -102,7 +102,7 @@ defmodule NativeGossip.AwaitTest do
 
   for changed <- [:new, :old] do
     test "it waits for the names if the #{changed} node's global can't be read" do
-      epmd = Epmd.start_link(address: "127.0.0.1")
+      epmd = Epmd.start_link()
       [old, new] = for name <- ~w(old new), do: Global.start(epmd, name)
       changed = [old: old, new: new][unquote(changed)]
       Global.change_layout(changed)
@@ -126,7 +126,7 @@ defmodule NativeGossip.AwaitTest do
   end
 
   test "a node that leaves before its names have come doesn't count" do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
 
     # `global` asks for the lock five times a second, and would dial again if that met the
     # disconnect.
@@ -141,7 +141,7 @@ defmodule NativeGossip.AwaitTest do
   end
 
   test "it doesn't wait for names that never come" do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
 
     for {name, args} <- [
           apart: ~w(-connect_all false),
@@ -162,7 +162,7 @@ defmodule NativeGossip.AwaitTest do
 
   @tag :slow
   test "a start that is held up remembers which peers send no names" do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     [new, busy] = for name <- ~w(new busy), do: Global.start(epmd, name)
     apart = Global.start(epmd, "apart", ~w(-connect_all false))
     Global.lock(busy)

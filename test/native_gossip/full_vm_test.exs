@@ -36,7 +36,7 @@ defmodule NativeGossip.FullVmTest do
   """
 
   setup do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     [a, b] = beams = for name <- ~w(a b), do: start(epmd, name, ~w(+P 1024))
     connect(a, b)
     await_sync(beams)

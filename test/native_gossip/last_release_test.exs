@@ -20,7 +20,7 @@ defmodule NativeGossip.LastReleaseTest do
   end
 
   setup do
-    %{epmd: Epmd.start_link(address: "127.0.0.1"), port: FreePort.udp()}
+    %{epmd: Epmd.start_link(), port: FreePort.udp()}
   end
 
   defp start(context, version, name, options \\ []) do
@@ -64,7 +64,7 @@ defmodule NativeGossip.LastReleaseTest do
 
   test "each draws the map, and prints the other's results", context do
     beams = meet(context)
-    join(start(context, :old, "stranger", cookie: "another"), context)
+    join(start(context, :old, "stranger", cookie: :another), context)
 
     for beam <- beams,
         do: Await.until("it knows the cause", fn -> Lan.warnings(beam) end, &(:cookie in &1))

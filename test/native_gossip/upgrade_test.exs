@@ -20,7 +20,7 @@ defmodule NativeGossip.UpgradeTest do
   @secret "of the upgrade's test, and of nothing else"
 
   setup do
-    %{epmd: Epmd.start_link(address: "127.0.0.1"), ports: {FreePort.udp(), FreePort.udp()}}
+    %{epmd: Epmd.start_link(), ports: {FreePort.udp(), FreePort.udp()}}
   end
 
   @tag skip: NativeGossip.Test.Requirement.linux()

@@ -104,7 +104,7 @@ defmodule NativeGossip.Cluster.Application.ChildTest do
     healthy = ~r/Nothing wrong found.*<svg.*Peers of b@.*<td>a@/s
     Await.until("the peer is shown", fn -> page(a, b.name) end, &(&1 =~ healthy))
 
-    start(Lan.beam(host, [name: "c", cookie: "another"] ++ @secret))
+    start(Lan.beam(host, [name: "c", cookie: :another] ++ @secret))
     shown = ~r/\[cookie\].*<strong>Give both.*<svg.*>not connected<.*Peers of a@/s
     Await.until("the fault is shown", fn -> page(a, a.name) end, &(&1 =~ shown))
 

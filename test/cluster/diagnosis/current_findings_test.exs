@@ -58,7 +58,7 @@ defmodule NativeGossip.Cluster.Diagnosis.CurrentFindingsTest do
     one = Lan.beam(here)
     wrapped = [strategy: NativeGossip.Strategy, connect: {Node, :connect, []}]
     Beam.call(one, Inside, :start_cluster, [[lan: wrapped]])
-    join([Lan.beam(there, cookie: "another", args: ~w(-kernel inet_dist_listen_min 9100))])
+    join([Lan.beam(there, cookie: :another, args: ~w(-kernel inet_dist_listen_min 9100))])
     assert await_finding(one, :cookie).seen =~ "tried 10.77.0.2:9100 over IPv4"
 
     Filter.guard_port(there, 9100, "reject with tcp reset")

@@ -113,7 +113,7 @@ defmodule NativeGossip.Cluster.Diagnosis.DeployCheckTest do
 
   test "it ignores nodes with another cookie or kind of name, even without probes", context do
     [here, there] = Enum.map(1..2, &Lan.host(context.network, &1))
-    outsiders = [Lan.beam(there, name: "staging", cookie: "another"), Lan.room(there)]
+    outsiders = [Lan.beam(there, name: "staging", cookie: :another), Lan.room(there)]
     [one, _two] = beams = [Lan.beam(here, name: "z"), Lan.beam(there)]
     Enum.each(beams ++ outsiders, &Lan.child(&1, probe: false))
     await_heard(one, 3)

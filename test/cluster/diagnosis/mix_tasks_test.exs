@@ -5,7 +5,7 @@ defmodule NativeGossip.Cluster.Diagnosis.MixTasksTest do
   """
   use NativeGossip.Test.LanCase
 
-  alias NativeGossip.Dev.{Lan, Mesh}
+  alias NativeGossip.Dev.{Isolation, Lan, Mesh}
   alias NativeGossip.Dev.Network.Filter
   alias NativeGossip.Test.Build
 
@@ -47,7 +47,7 @@ defmodule NativeGossip.Cluster.Diagnosis.MixTasksTest do
   end
 
   test "the map finds a node by its host's address, and says so if given its name", context do
-    map = &mix(context, ["native_gossip.map", "--cookie", "native_gossip", "--node", &1])
+    map = &mix(context, ["native_gossip.map", "--cookie", Isolation.cookie(), "--node", &1])
     assert {printed, 0} = map.("app@10.77.0.2")
     assert printed =~ ~r/2 answered. Asked by app@room2.*Nothing wrong found/s
 

@@ -49,12 +49,12 @@ defmodule NativeGossip.Cluster.Diagnosis.SameFindingEverywhereTest do
   end
 
   test "all views name different cookies, until they are corrected", %{there: there, one: one} do
-    other = Lan.beam(there, cookie: "another")
+    other = Lan.beam(there, cookie: :another)
     Enum.each([one, other], &Lan.join(&1, []))
     assert_same_finding(one, :cookie)
     assert ["[cookie] " <> _] = Lan.lines(one, :warning)
 
-    Beam.call(other, Node, :set_cookie, [:native_gossip])
+    Beam.call(other, Node, :set_cookie, [Beam.call(one, Node, :get_cookie, [])])
     Mesh.await([one, other])
     assert Beam.call(one, NativeGossip.Doctor, :run, [[seconds: 1]]).findings == []
     assert Beam.call(one, NativeGossip, :status, [:lan]).findings == []

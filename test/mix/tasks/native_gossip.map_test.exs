@@ -8,21 +8,21 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
   @moduletag :slow
 
   alias NativeGossip.ClusterMap
-  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, Mesh, OsProcess}
+  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, Isolation, Mesh, OsProcess}
   alias NativeGossip.Test.{Build, Loopback, Release}
 
   @moduletag :tmp_dir
 
-  @cookie "a cookie of this test"
+  @secret "a secret of this test"
 
   setup_all do
     Map.put(cluster(), :build, Build.copy(Release.folder("map")))
   end
 
   defp cluster do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     port = FreePort.udp()
-    config = [port: port, multicast_if: "127.0.0.1", heartbeat_interval: 200, secret: @cookie]
+    config = [port: port, multicast_if: "127.0.0.1", heartbeat_interval: 200, secret: @secret]
     topologies = [lan: [strategy: NativeGossip.Strategy, config: config]]
 
     [one, two, plain] =
@@ -30,12 +30,7 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
       for name <- ~w(one@127.0.0.1 two@127.0.0.1 plain@127.0.0.1) do
         applications = if name =~ "plain", do: [], else: [:libcluster, :native_gossip]
 
-        Beam.start_link(
-          name: name,
-          epmd_port: epmd.port,
-          cookie: @cookie,
-          applications: applications
-        )
+        Beam.start_link(name: name, epmd_port: epmd.port, applications: applications)
       end
 
     # As a node of another project has it: without our modules.
@@ -63,7 +58,7 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
     do: run(context, ["-c", ~S(exec mix "$@" 2>&1), "sh"], arguments)
 
   defp run(context, shell, arguments) do
-    arguments = shell ++ ["native_gossip.map", "--cookie", @cookie | arguments]
+    arguments = shell ++ ["native_gossip.map", "--cookie", Isolation.cookie() | arguments]
     environment = [{"ERL_EPMD_PORT", "#{context.epmd.port}"} | context.build]
     System.cmd("sh", arguments, env: environment)
   end
@@ -138,7 +133,7 @@ defmodule Mix.Tasks.NativeGossip.MapTest do
           {["--node", "one@127.0.0.1", "--topology", "lann"], "runs (lan), got: lann"},
           {["--node", "nobody@127.0.0.1"], "[name_unregistered]"},
           {["--node", "one@127.0.0.1", "--html", "/nowhere/map.html"], "no such file"},
-          {["--node", "one@127.0.0.1", "--cookie", "another"], "[cookie]"}
+          {["--node", "one@127.0.0.1", "--cookie", Isolation.random_cookie()], "[cookie]"}
         ] do
       assert {printed, 1} = mix_with_errors(context, arguments)
       assert printed =~ part

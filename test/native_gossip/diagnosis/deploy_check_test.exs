@@ -4,7 +4,7 @@ defmodule NativeGossip.Diagnosis.DeployCheckTest do
   alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Lan, OsProcess}
 
   setup do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     [a, b] = for n <- ~w(a b), do: Beam.start_link(name: "#{n}@127.0.0.1", epmd_port: epmd.port)
     %{a: a, b: b, config: [port: FreePort.udp(), multicast_if: "127.0.0.1"]}
   end

@@ -25,7 +25,7 @@ defmodule NativeGossip.Diagnosis.MnesiaWatchTest do
 
   @tag :slow
   test "a node of the schema is only apart while it is connected" do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     [a, b] = for name <- ~w(a b), do: Global.start(epmd, name, ~w(-mnesia schema_location ram))
     [:ok, :ok] = Beam.call_all([a, b], :mnesia, :start, [])
     {:ok, [_b]} = Beam.call(a, :mnesia, :change_config, [:extra_db_nodes, [b.name]])

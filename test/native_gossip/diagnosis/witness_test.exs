@@ -25,7 +25,7 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
     a = beam(epmd, "a")
     :ok = Beam.call(a, :logger, :set_primary_config, [:level, :none])
 
-    other_cookie = beam(epmd, "b", cookie: "another")
+    other_cookie = beam(epmd, "b", cookie: :another)
     fail_until(a, other_cookie, :cookie)
 
     refusing = beam(epmd, "c")
@@ -53,7 +53,7 @@ defmodule NativeGossip.Diagnosis.WitnessTest do
 
   test "another cookie is known if only the other node dials", %{epmd: epmd} do
     a = beam(epmd, "a")
-    b = beam(epmd, "b", cookie: "another")
+    b = beam(epmd, "b", cookie: :another)
     refute Beam.call(b, Node, :connect, [a.name])
     await_cause(a, b, :cookie)
   end

@@ -39,7 +39,16 @@ defmodule NativeGossip.Native.LoadErrorTest do
   test "on a mount with noexec, the advice is to move", %{application: application} do
     File.cp!(Application.app_dir(:native_gossip, @library), "#{application}/#{@library}")
     script = ~S(mount --bind "$0" "$0" && mount -o remount,bind,noexec "$0" && exec "$@")
-    enter = [System.find_executable("unshare"), "--mount", "sh", "-c", script, application]
+
+    enter = [
+      System.find_executable("unshare"),
+      "--net",
+      "--mount",
+      "sh",
+      "-c",
+      script,
+      application
+    ]
 
     assert_raise RuntimeError, ~r/mounted with noexec.* move the build/, fn ->
       start(application, enter: enter)

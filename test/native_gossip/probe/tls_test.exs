@@ -25,7 +25,7 @@ defmodule NativeGossip.Probe.TlsTest do
 
     plain = beam.("plain", [])
     one = beam.("one", args: tls)
-    other = beam.("other", args: tls, cookie: "another")
+    other = beam.("other", args: tls, cookie: :another)
     cause = &Beam.call(&1, Probe, :run, [&2.name]).cause
 
     assert cause.(plain, one) == :tls_there

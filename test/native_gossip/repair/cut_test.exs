@@ -22,7 +22,7 @@ defmodule NativeGossip.Repair.CutTest do
   end
 
   test "a cut ends its own connection, but not one that has replaced it" do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     [a, b] = for name <- ~w(a b), do: Global.start(epmd, name, ~w(-connect_all false))
     Lan.join(a, port: FreePort.udp(), multicast_if: "127.0.0.1")
     Global.connect(a, b)
@@ -32,7 +32,7 @@ defmodule NativeGossip.Repair.CutTest do
   end
 
   defp pair(callbacks) do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     [a, b] = for name <- ~w(a b), do: Global.start(epmd, name, ~w(-connect_all false))
     config = [port: FreePort.udp(), multicast_if: "127.0.0.1"]
     spec = [strategy: NativeGossip.Strategy, config: config] ++ callbacks
@@ -48,7 +48,7 @@ defmodule NativeGossip.Repair.CutTest do
   end
 
   test "down_after cuts a frozen peer while its attempt hangs in list_nodes" do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     [a, b] = for name <- ~w(a b), do: Global.start(epmd, name, ~w(-kernel net_ticktime 3600))
     config = [port: FreePort.udp(), multicast_if: "127.0.0.1"]
     hang = {Process, :sleep, [:infinity]}

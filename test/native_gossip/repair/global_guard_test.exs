@@ -20,7 +20,7 @@ defmodule NativeGossip.Repair.GlobalGuardTest.Case do
   end
 
   setup do
-    %{epmd: Epmd.start_link(address: "127.0.0.1")}
+    %{epmd: Epmd.start_link()}
   end
 
   # Each topology has its own port, so only the tests connect nodes.

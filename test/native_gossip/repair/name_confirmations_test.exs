@@ -22,7 +22,7 @@ defmodule NativeGossip.Repair.NameConfirmationsTest.Case do
   end
 
   setup do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     [new, owner, third] = for name <- ~w(new owner third), do: Global.start(epmd, name)
     Global.connect(owner, third)
     Global.await_sync([owner, third])

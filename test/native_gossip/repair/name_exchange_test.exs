@@ -15,7 +15,7 @@ defmodule NativeGossip.Repair.NameExchangeTest do
   @moduletag :slow
 
   setup do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     [a, b] = beams = for name <- ~w(a b), do: start(epmd, name, ~w(+P 1024))
     connect(a, b)
     await_sync(beams)

@@ -12,7 +12,7 @@ defmodule NativeGossip.Repair.WorkTest do
   @peers 5
 
   setup do
-    epmd = Epmd.start_link(address: "127.0.0.1")
+    epmd = Epmd.start_link()
     [ours | peers] = for n <- 0..@peers, do: start(epmd, "n#{n}")
     %{ours: ours, peers: peers}
   end

@@ -9,7 +9,7 @@ defmodule NativeGossip.Strategy.BusyVmTest do
   alias NativeGossip.Test.{Requirement, Topology, Traffic}
 
   setup do
-    %{epmd: Epmd.start_link(address: "127.0.0.1"), port: FreePort.udp()}
+    %{epmd: Epmd.start_link(), port: FreePort.udp()}
   end
 
   defp start(context, name, args \\ []) do

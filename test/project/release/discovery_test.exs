@@ -16,7 +16,7 @@ defmodule NativeGossip.Project.Release.DiscoveryTest do
   end
 
   setup do
-    %{epmd: Epmd.start_link(address: "127.0.0.1"), gossip_port: FreePort.udp()}
+    %{epmd: Epmd.start_link(), gossip_port: FreePort.udp()}
   end
 
   test "its nodes meet, even if moved without ERTS or named late, and stop on command", context do
