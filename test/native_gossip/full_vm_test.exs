@@ -4,7 +4,8 @@ defmodule NativeGossip.FullVmTest do
 
   import NativeGossip.Test.Global
 
-  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Lan}
+  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, Lan}
+  alias NativeGossip.Test.Topology
 
   @moduletag :slow
 
@@ -44,7 +45,7 @@ defmodule NativeGossip.FullVmTest do
   end
 
   defp join(beam, options),
-    do: Lan.join(beam, [port: FreePort.udp(), multicast_if: "127.0.0.1"] ++ options)
+    do: Lan.join(beam, Keyword.merge([port: FreePort.udp(), multicast_if: "127.0.0.1"], options))
 
   defp run(%{a: a, b: b}, code),
     do: elem(Beam.call(a, Code, :eval_string, [@prelude <> code, [peer: b.name]]), 0)
@@ -124,6 +125,59 @@ defmodule NativeGossip.FullVmTest do
 
     assert %NativeGossip.Repair.Watchdog{} = run(context, code)
     assert Beam.connected(a) == [b.name]
+  end
+
+  test "the watchdog doesn't cut a peer that it had no room to ask", %{a: a, b: b} = context do
+    port = FreePort.udp()
+    join(a, port: port, down_after: 4_000, repair: false)
+    join(b, port: port, repair: false)
+    Await.until("it is a peer", fn -> Lan.status(a).peers.connected end, &(&1 == 1))
+
+    # The peer is idle, and sends no more heartbeats. So only a question shows that it lives.
+    :ok = Beam.call(b, Inside, :stop_cluster, [])
+
+    code = """
+    watchdog = Entry.process(entry, :watchdog)
+    watched = fn -> :sys.get_state(watchdog).watched end
+    :erlang.trace_pattern({NativeGossip.Repair.Cut, :start, 4}, true, [:call_count])
+
+    leaving.(0, fn -> Process.sleep(6_000) end)
+    {Map.keys(watched.()), :erlang.trace_info({NativeGossip.Repair.Cut, :start, 4}, :call_count)}
+    """
+
+    assert run(context, code) == {[b.name], {:call_count, 0}}
+  end
+
+  defp join_with_connect(beam, connect) do
+    spec = Topology.spec(FreePort.udp(), [repair: false], connect: connect)
+    :ok = Beam.call(beam, Inside, :start_cluster, [[lan: spec]])
+  end
+
+  # Makes one attempt, and returns when it has ended.
+  @attempt """
+  attempt = fn node ->
+    send(entry.strategy, {:gossip_peer, node})
+    busy? = fn _ -> :sys.get_state(entry.strategy).connections.connector.attempts != %{} end
+    Stream.interval(10) |> Stream.take_while(busy?) |> Stream.run()
+  end
+  """
+
+  test "an own connect isn't called without room for a dial, but later", %{a: a} = context do
+    join_with_connect(a, {Topology, :dial, []})
+    kernel = Beam.call(a, Process, :whereis, [:net_kernel])
+
+    code = """
+    dial = {NativeGossip.Test.Topology, :dial, 1}
+    :erlang.trace_pattern(dial, true, [:call_count])
+    calls = fn :ok -> elem(:erlang.trace_info(dial, :call_count), 1) end
+
+    # At first, there isn't even room for the process that runs the callbacks.
+    full = for free <- [0, 3, 0], do: calls.(leaving.(free, fn -> attempt.(:"gone@127.0.0.1") end))
+    {full, calls.(attempt.(:"gone@127.0.0.1"))}
+    """
+
+    assert run(context, @attempt <> code) == {[0, 0, 0], 1}
+    assert Beam.call(a, Process, :whereis, [:net_kernel]) == kernel
   end
 
   test "a round of lookups that only has room for some is repeated", context do

@@ -12,6 +12,9 @@ defmodule NativeGossip.Topology.Connector do
   # An attempt gets one more, for the strategy's dry run, and is *overdue* after that.
   @periods 4
 
+  # The free processes that a dial needs, with some to spare.
+  @dial_room 16
+
   @enforce_keys [:cluster, :deadline, :queue]
   defstruct @enforce_keys ++ [attempts: %{}]
 
@@ -119,12 +122,20 @@ defmodule NativeGossip.Topology.Connector do
   @spec load([{module, atom, list}]) :: :ok
   def load(callbacks), do: Enum.each(callbacks, &Code.ensure_loaded(elem(&1, 0)))
 
-  @doc "Wraps the topology's `connect`, to emit an event just before libcluster calls it."
+  @doc """
+  Wraps the topology's `connect`, to emit an event just before libcluster calls it. If the VM has
+  no room for a dial, the attempt fails without that call.
+  """
   @spec observed({module, atom, list}, node) :: term
   def observed({module, function, arguments}, node) do
     emit(:started, %{node: node})
-    apply(module, function, arguments ++ [node])
+    room_for_dial?() and apply(module, function, arguments ++ [node])
   end
+
+  # net_kernel crashes if it can't start the processes of a dial, and that stops the node.
+  @spec room_for_dial?() :: boolean
+  defp room_for_dial?,
+    do: :erlang.system_info(:process_limit) - :erlang.system_info(:process_count) > @dial_room
 
   # These events aren't public: they are for `Diagnosis.Witness`, whose handler runs in the
   # process that connects.
