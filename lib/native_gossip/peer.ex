@@ -53,7 +53,7 @@ defmodule NativeGossip.Peer do
 
   @typedoc """
     * `:connected`
-    * `:announced`: an attempt to connect is in flight
+    * `:announced`: an attempt to connect is in flight, or `NativeGossip.drain/1` has dropped it
     * `:waiting`: waiting for its turn, or for the peer to connect first
     * `:backing_off`: attempts failed, and the next one comes in `until_ms` at the earliest
     * `:leaving`: it said goodbye and is still connected

@@ -119,17 +119,24 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
       do: {:error, join(["topology #{inspect(status.topology)} lacks its secret", finding])}
   end
 
-  # `global` keeps cutting off a node that can't connect to one of the cluster's nodes. A custom
-  # `connect` may leave nodes out on purpose, and so may a node with `connect_all false`.
+  # `global` keeps cutting off a node that can't connect to one of the cluster's nodes. But a node
+  # with `connect_all false` may leave nodes out on purpose.
   defp missing_peers(%{status: status} = snapshot) do
     names = for peer <- snapshot.peers, missing?(peer, snapshot), do: peer.name
 
-    if names != [] and Entry.builtin_connect?(snapshot.entry.cluster) and
-         Otp.Global.takes_part?(node()) do
+    if names != [] and not callback_may_choose?(snapshot) and Otp.Global.takes_part?(node()) do
       others = Words.list(names, &Words.node_name/1)
       problem = "topology #{inspect(status.topology)} hears #{others}, but isn't connected there"
       {:error, join([problem | causes(status)])}
     end
+  end
+
+  # A custom `connect` may leave nodes out on purpose too. But while a callback is overdue, it
+  # isn't asked about them at all.
+  @spec callback_may_choose?(snapshot :: map) :: boolean
+  defp callback_may_choose?(%{entry: entry, status: status}) do
+    not Entry.builtin_connect?(entry.cluster) and
+      not Enum.any?(status.findings, &(&1.code == :callback_slow))
   end
 
   # Anyone can send unsigned heartbeats, so a stranger's mustn't fail a deploy.

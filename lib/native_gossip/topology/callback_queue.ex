@@ -40,6 +40,10 @@ defmodule NativeGossip.Topology.CallbackQueue do
   @spec drop(t, node) :: t
   def drop(queue, node), do: %{queue | waiting: List.keydelete(queue.waiting, node, 1)}
 
+  @doc "The nodes whose calls haven't begun."
+  @spec waiting(t) :: [node]
+  def waiting(queue), do: for({_ref, node, _call} <- queue.waiting, do: node)
+
   @spec handle(t, message :: term) :: t
   def handle(%{running: ref} = queue, {ref, _result}),
     do: run_next(%{queue | running: nil, overdue: nil})

@@ -16,7 +16,7 @@ defmodule NativeGossip.Topology.Connector do
   @dial_room 16
 
   @enforce_keys [:cluster, :deadline, :queue]
-  defstruct @enforce_keys ++ [attempts: %{}]
+  defstruct @enforce_keys ++ [attempts: %{}, drained?: false]
 
   @type t :: %__MODULE__{attempts: %{reference => node}, queue: CallbackQueue.t()}
 
@@ -32,6 +32,10 @@ defmodule NativeGossip.Topology.Connector do
   @spec start(t, node, connect) :: t
   def start(%{cluster: cluster} = connector, node, connect) do
     cond do
+      # The core may have announced the node just before it learnt of the drain.
+      connector.drained? ->
+        connector
+
       Entry.builtin?(cluster.connect) and Entry.builtin?(cluster.list_nodes) ->
         start_task(connector, node, connect)
 
@@ -71,12 +75,18 @@ defmodule NativeGossip.Topology.Connector do
   Returns the outcome if this message ends an attempt. The caller must then call `forget/2`, or
   the :DOWN of a task that has succeeded would count as a failure.
 
-  A task that is overdue is killed here, and ends when its :DOWN arrives.
+  A task that is overdue is killed here, and ends when its :DOWN arrives. After `:drained`, which
+  `NativeGossip.drain/1` sends, no attempt begins.
   """
   @spec handle(t, message :: term) :: {{:connected | :unreachable, node} | :ignore, t}
   def handle(connector, {:overdue, %Task{pid: pid}}) do
     Process.exit(pid, :kill)
     {:ignore, connector}
+  end
+
+  def handle(connector, :drained) do
+    waiting = CallbackQueue.waiting(connector.queue)
+    {:ignore, Enum.reduce(waiting, %{connector | drained?: true}, &forget(&2, &1))}
   end
 
   def handle(connector, message) do

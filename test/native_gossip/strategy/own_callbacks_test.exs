@@ -5,6 +5,7 @@ defmodule NativeGossip.Strategy.OwnCallbacksTest do
   alias NativeGossip.Dev.Await
   alias NativeGossip.Diagnosis.Causes
   alias NativeGossip.Test.Topology
+  alias NativeGossip.Topology.{Directory, Reporter}
 
   @defaults [
     connect: {:net_kernel, :connect_node, []},
@@ -60,7 +61,10 @@ defmodule NativeGossip.Strategy.OwnCallbacksTest do
     answer(:a@host, fn -> receive(do: (_any -> false), after: (0 -> false)) end)
 
     first =
-      answer(:b@host, fn -> spawn_link(fn -> exit(:linked) end) && Process.sleep(:infinity) end)
+      answer(:b@host, fn ->
+        spawn_link(fn -> exit(:linked) end)
+        Process.sleep(:infinity)
+      end)
 
     assert answer(:c@host, fn -> false end) != first
   end
@@ -97,6 +101,62 @@ defmodule NativeGossip.Strategy.OwnCallbacksTest do
     assert found?.()
     answer(:a@host, fn -> true end)
     Await.until("it is over", found?, &not/1)
+  end
+
+  test "a slow call only warns once, and a call that has returned never does", context do
+    strategy = start_with(context.port, :connect)
+    queue = announce(strategy, [:a@host, :b@host]).connections.connector.queue
+    %{running: returned, waiting: [{running, :b@host, _call}]} = queue
+    answer(:a@host, fn -> true end)
+    assert_receive {:called, :b@host, _pid}
+
+    # The test stands in for the timers of both calls.
+    send(strategy, {:overdue, returned, :a@host})
+    send(strategy, {:overdue, running, :b@host})
+    send(strategy, :any_later_message)
+    announce(strategy, [])
+
+    # The reporter logs events in their order, so this one comes last.
+    Reporter.report(Directory.find!(:lan), {:callback_slow, %{node: :last@host}})
+
+    for node <- [":b@host", ":last@host"] do
+      assert_receive {:line, :warning, "[callback_slow] " <> line}
+      assert line =~ node
+    end
+  end
+
+  test "after a drain, the running call ends, and no other begins", context do
+    strategy = start_with(context.port, :connect)
+    judged(context, strategy, [signed(name: "a@host")])
+    assert_receive {:called, :a@host, pid}
+    announce(strategy, [:b@host])
+
+    # The loop may announce a peer just before it learns of the drain.
+    NativeGossip.drain(:lan)
+    announce(strategy, [:late@host])
+
+    send(pid, {:run, fn -> true end})
+    assert_receive {:line, :info, "connected to :a@host"}
+    assert %{attempts: attempts, queue: queue} = announce(strategy, []).connections.connector
+    assert {attempts, queue.running, queue.waiting} == {%{}, nil, []}
+    refute_received {:called, _node, _pid}
+  end
+
+  test "the deploy check only excuses a missing peer while no call is overdue", context do
+    strategy = start_with(context.port, :connect)
+    judged(context, strategy, [signed()])
+    answer(:"friend@127.0.0.7", fn -> true end)
+    assert_receive {:line, :info, "connected to " <> _}
+
+    judged(context, strategy, [signed(name: "apart@127.0.0.8")])
+    assert_receive {:called, :"apart@127.0.0.8", _pid}
+    check = fn -> NativeGossip.check!(:logger, timeout: 0) end
+    assert check.() == :ok
+
+    %{running: running} = announce(strategy, []).connections.connector.queue
+    send(strategy, {:overdue, running, :"apart@127.0.0.8"})
+    assert_receive {:line, :warning, "[callback_slow] " <> _}
+    assert_raise RuntimeError, ~r/hears :"apart@127.0.0.8".*\[callback_slow\]/, check
   end
 
   for traps? <- [false, true] do
