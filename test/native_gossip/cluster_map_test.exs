@@ -178,6 +178,16 @@ defmodule NativeGossip.ClusterMapTest do
     assert "#{map(culprit)}" =~ "[cookie] to n101@h, and the same with 23 more nodes."
   end
 
+  test "a callback that hangs is the fault of its own node, and not of the peer that it is for" do
+    hung = reports("callback_slow", [@c])
+    healthy = answer(@c, [@a, @b])
+
+    for {of_b, faulty} <- [{hung, [@a, @b]}, {[], [@a]}] do
+      replies = [answer(@a, [@b, @c], hung), answer(@b, [@a, @c], of_b), healthy]
+      assert [%{code: :callback_slow, faulty: ^faulty, seen_by: ^faulty}] = map(replies).findings
+    end
+  end
+
   test "a problem that both ends of one link report is one finding, and blames neither" do
     replies = [answer(@a, [@b], reports("clock", [@b])), answer(@b, [@a], reports("clock", [@a]))]
     assert [%{code: :clock, faulty: [], seen_by: [@a, @b]}] = map(replies).findings

@@ -4,11 +4,12 @@ defmodule NativeGossip.ClusterMap.Reports do
   # shows it as one finding that blames the node with the fault.
   #
   # A report about exactly one other node concerns the *link* between the two. The node at the
-  # other end may report the same problem.
+  # other end may report the same problem. Findings with the tag `:own_fault` are the exception.
 
   alias NativeGossip.Output.Words
   alias NativeGossip.Output.Findings.Table
 
+  @own_faults Table.tagged(:own_fault)
   @vague Table.tagged(:vague)
   @specific Table.codes(:connection) -- @vague
 
@@ -21,6 +22,7 @@ defmodule NativeGossip.ClusterMap.Reports do
     merge_identical(others) ++ merge_links(of_links)
   end
 
+  defp link({_reporter, %{code: code}}) when code in @own_faults, do: nil
   defp link({reporter, %{nodes: [other]}}), do: Enum.sort([reporter, other])
   defp link(_about_itself_or_a_pair), do: nil
 
@@ -48,7 +50,8 @@ defmodule NativeGossip.ClusterMap.Reports do
     |> Enum.sort()
     |> Enum.map(fn {_seen, alike} ->
       {reporters, [finding | _]} = Enum.unzip(alike)
-      faulty = if finding.nodes == [], do: reporters, else: finding.nodes
+      own_fault? = finding.nodes == [] or finding.code in @own_faults
+      faulty = if own_fault?, do: reporters, else: finding.nodes
       Map.merge(finding, %{seen_by: reporters, faulty: faulty})
     end)
   end

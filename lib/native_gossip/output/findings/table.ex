@@ -23,6 +23,7 @@ defmodule NativeGossip.Output.Findings.Table do
   # | `:wrong_host` | is what a probe also finds if a name leads to the wrong host | the probe can blame the name |
   # | `:ending` | is about a connection that keeps ending | its sentence says "no lasting connection" |
   # | `:vague` | only says that a connection fails, and not why | the map drops it if another node knows why |
+  # | `:own_fault` | names a peer, but is a fault of the node that reports it | the map blames that node |
   # | `:seeds` | says that seeds are missing or can't be reached | it always counts as a likely cause of missing nodes |
   # | `:isolates` | is advice about an option, but may explain a lone node | the map of a lone node never omits it |
   # | `:optional` | is only advice if it is an info | it then doesn't fail the doctor |
@@ -282,7 +283,7 @@ defmodule NativeGossip.Output.Findings.Table do
     {:fell_silent, :warning, [:deaf], "{node} is connected, but its heartbeats have stopped",
      "Check that the node isn't frozen or cut off. " <>
        "If it answers, check the switch (IGMP snooping needs a querier)"},
-    {:callback_slow, :warning, [],
+    {:callback_slow, :warning, [:own_fault],
      "the topology's connect or list_nodes function still runs for {node}, and all other " <>
        "attempts to connect wait for it",
      "Nothing to do if it needs that long, as to copy tables. If it hangs, restart this node, " <>
