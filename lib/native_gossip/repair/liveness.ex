@@ -7,14 +7,15 @@ defmodule NativeGossip.Repair.Liveness do
   defstruct @enforce_keys
 
   @typedoc """
-    * `owner`: the process that runs the connection. A new connection has another one
+    * `owner`: the process that runs the connection, or a hidden peer's socket. A new connection
+      has another one
     * `received`: packets so far
     * `sent`, `queued`: the bytes that the OS has taken so far, and those that wait for it
     * `heard_ms`: the time since the last heartbeat, or nil if that didn't come from the
       connection's address
   """
   @type t :: %__MODULE__{
-          owner: pid,
+          owner: pid | port,
           received: non_neg_integer,
           sent: integer,
           queued: non_neg_integer,
