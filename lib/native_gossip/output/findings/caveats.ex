@@ -44,6 +44,19 @@ defmodule NativeGossip.Output.Findings.Caveats do
   @spec overload() :: String.t()
   def overload, do: "If the nodes are short of CPU, give them more, or raise net_setuptime"
 
+  @spec another_runs() :: String.t()
+  def another_runs do
+    "Check that another node runs, with a name and the same port, and that the firewalls " <>
+      "admit this host's network"
+  end
+
+  @doc "For a node that only sends IPv4 multicast, as one without options does."
+  @spec multicast_dropped() :: String.t()
+  def multicast_dropped do
+    "Wi-Fi, switches and clouds may drop multicast: set the option seeds, or within one " <>
+      "subnet broadcast_fallback on all nodes"
+  end
+
   @spec counts_others() :: String.t()
   def counts_others, do: "The option `nodes` only counts the other nodes"
 

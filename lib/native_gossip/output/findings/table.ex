@@ -229,8 +229,9 @@ defmodule NativeGossip.Output.Findings.Table do
      "this node keeps closing the connection, and `global` logged no reason",
      "Look for calls to Node.disconnect/1, for example in another libcluster strategy"},
     {:unstable, :warning, [:ending], "it keeps ending",
-     "Check in its log whether the other node crashes or restarts. Otherwise check that all " <>
-       "nodes have the same net_ticktime, and correct only those that differ"},
+     "Check in its log and status whether the other node crashes, restarts or calls " <>
+       "Node.disconnect/1. Otherwise check that all nodes have the same net_ticktime, and " <>
+       "correct only those that differ"},
     {:timed_out, :warning, [],
      "Erlang gave up after {timeout_ms}, although {endpoint} answers a probe",
      "Check that the other node can connect back. #{overload()}"},
@@ -291,9 +292,9 @@ defmodule NativeGossip.Output.Findings.Table do
     {:global_stuck, :warning, [],
      "`global` keeps waiting for {node}, so nodes lack each other's names, and a singleton " <>
        "may run twice",
-     "#{overload()}. If one is near its process limit, raise that with the flag +P. " <>
-       "Otherwise look for a function that hangs while it resolves a name conflict, and " <>
-       "restart its node"},
+     "#{overload()}. If one is near its process limit, raise that with the flag +P, and if " <>
+       "a function hangs while it resolves a name conflict, restart its node. As a last " <>
+       "resort, restart either node, which cures a disconnect right at :nodeup"},
     {:mnesia_apart, :warning, [],
      "{node} is connected and in this node's Mnesia schema, but Mnesia doesn't run on both " <>
        "together",
@@ -317,8 +318,7 @@ defmodule NativeGossip.Output.Findings.Table do
        "Or pass the options of the child, as in " <>
        ~S|--child 'cluster: "my_app", secret: System.get_env("GOSSIP_SECRET")'|},
     {:alone, :info, [:needs_config, :lone, :deaf, :last], "no other node is heard",
-     "Check that another node runs, with a name and the same port, and that the firewalls " <>
-       "admit this host's network. {if_dropped}"},
+     "#{another_runs()}. #{multicast_dropped()}"},
     {:start_held, :warning, [:last],
      "Await holds up this node's start: it waits for {awaited}, and is connected to {connected}",
      "Unless another finding names the cause, check that the missing nodes run"}

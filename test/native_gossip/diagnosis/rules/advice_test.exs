@@ -190,6 +190,30 @@ defmodule NativeGossip.Diagnosis.Rules.AdviceTest do
     assert fix(:global_stuck, [silent: false], %Setup{}) =~ ~r/CPU.*process limit/
   end
 
+  test "if nothing else explains why global waits, a restart is the last resort" do
+    assert fix(:global_stuck, [silent: false], %Setup{}) =~
+             ~r/name conflict.*last resort, restart/
+  end
+
+  test "the other node may be ending a connection on purpose" do
+    assert fix(:unstable, [], %Setup{}) =~ ~r"other node.*Node.disconnect/1"
+  end
+
+  test "a full port table leads to its flag, wherever the peer is" do
+    for code <- [:host_unreachable, :name_elsewhere, :name_loopback],
+        facts <- [[], [heard?: true], [same_host?: true, loopback_peer?: false]] do
+      advice = fix(code, [reason: :system_limit] ++ facts, %Setup{})
+      assert advice =~ "+Q"
+      refute advice =~ "firewall"
+    end
+  end
+
+  test "the docs show the whole advice that a node without options gets when it is alone" do
+    advice = fix(:alone, [], setup_of([]))
+    assert advice =~ "seeds"
+    assert Table.markdown(:network) =~ advice
+  end
+
   test "a filtered port may be one from a heartbeat, so IPv4 isn't known to work" do
     facts = [heard?: true, family: :inet, ipv6?: true]
     assert fix(:port_filtered, facts, %Setup{}) =~ "-proto_dist inet6_tcp"
