@@ -1,12 +1,13 @@
 defmodule NativeGossip.Diagnosis.DeployCheckTest do
   use ExUnit.Case, async: true
 
-  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Lan, OsProcess}
+  alias NativeGossip.Dev.{Await, Beam, Epmd, FreePort, Inside, Lan, OsProcess}
+  alias NativeGossip.Test.{Global, Topology}
 
   setup do
     epmd = Epmd.start_link()
     [a, b] = for n <- ~w(a b), do: Beam.start_link(name: "#{n}@127.0.0.1", epmd_port: epmd.port)
-    %{a: a, b: b, config: [port: FreePort.udp(), multicast_if: "127.0.0.1"]}
+    %{a: a, b: b, epmd: epmd, config: [port: FreePort.udp(), multicast_if: "127.0.0.1"]}
   end
 
   defp check(beam, application, options \\ [timeout: 0]),
@@ -61,6 +62,28 @@ defmodule NativeGossip.Diagnosis.DeployCheckTest do
         do: Beam.call(a, NativeGossip, :drain, [pid])
 
     assert reason(a, :logger) =~ "topology :old is drained"
+  end
+
+  @tag :slow
+  test "an own connect only excuses a missing peer until it is overdue", %{a: a} = context do
+    # The function of `a` never gets its answer. `b` only dials `a`, and `c` dials no node.
+    config = [secret: "the secret of this test"] ++ context.config
+    hang = {Topology, :ask, [{:unregistered, a.name}]}
+    spec = [strategy: NativeGossip.Strategy, config: config, connect: hang]
+    :ok = Beam.call(a, Inside, :start_cluster, [[lan: spec]])
+    Lan.join(context.b, [allow: "a@*"] ++ config)
+    Lan.join(Global.start(context.epmd, "c"), [allow: "none@*"] ++ config)
+
+    states = fn -> Enum.map(Beam.call(a, NativeGossip, :peers, [:lan]), & &1.state) end
+    Await.until("only c is apart", states, &(&1 == [:connected, :announced]))
+    assert check(a, :logger, timeout: 60_000) == :ok
+
+    # The test stands in for the call's timer.
+    strategy = Beam.call(a, Inside, :strategy, [:lan])
+    queue = Beam.call(a, :sys, :get_state, [strategy]).connections.connector.queue
+    Beam.call(a, Kernel, :send, [strategy, {:overdue, queue.running, :"c@127.0.0.1"}])
+    Await.until("it warns", fn -> Lan.warnings(a) end, &(:callback_slow in &1))
+    assert reason(a, :logger) =~ ~r/hears :"c@127.0.0.1".*\[callback_slow\]/
   end
 
   @tag :slow

@@ -142,23 +142,6 @@ defmodule NativeGossip.Strategy.OwnCallbacksTest do
     refute_received {:called, _node, _pid}
   end
 
-  test "the deploy check only excuses a missing peer while no call is overdue", context do
-    strategy = start_with(context.port, :connect)
-    judged(context, strategy, [signed()])
-    answer(:"friend@127.0.0.7", fn -> true end)
-    assert_receive {:line, :info, "connected to " <> _}
-
-    judged(context, strategy, [signed(name: "apart@127.0.0.8")])
-    assert_receive {:called, :"apart@127.0.0.8", _pid}
-    check = fn -> NativeGossip.check!(:logger, timeout: 0) end
-    assert check.() == :ok
-
-    %{running: running} = announce(strategy, []).connections.connector.queue
-    send(strategy, {:overdue, running, :"apart@127.0.0.8"})
-    assert_receive {:line, :warning, "[callback_slow] " <> _}
-    assert_raise RuntimeError, ~r/hears :"apart@127.0.0.8".*\[callback_slow\]/, check
-  end
-
   for traps? <- [false, true] do
     if traps?, do: @tag(:slow)
 
