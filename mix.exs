@@ -1,7 +1,7 @@
 defmodule NativeGossip.MixProject do
   use Mix.Project
 
-  @version "0.12.3"
+  @version "0.12.4"
 
   # Where the sources are published, once they are.
   @source_url nil

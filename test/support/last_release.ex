@@ -1,7 +1,7 @@
 defmodule NativeGossip.Test.LastRelease do
   @moduledoc "Builds the last release from git's history, so that tests can run it."
 
-  @commit "4dbeaa8a"
+  @commit "0bc545b8"
 
   @doc "Why the last release can't be built, or nil. This is for the tag `:skip`."
   @spec missing :: String.t() | nil
