@@ -9,7 +9,9 @@ defmodule NativeGossip.Topology.Connector do
   alias NativeGossip.Topology.{CallbackQueue, Distribution, Entry, Event, LogFilter}
 
   # Erlang allows up to three periods of `net_setuptime` (7 s by default) to set up a connection.
-  # An attempt gets one more, for the strategy's dry run, and is *overdue* after that.
+  # An attempt gets one more, for the strategy's dry run, and is *overdue* after that. It can
+  # still hang then: net_kernel may be blocked by a lookup or a stuck TLS connection, and a
+  # telemetry handler runs inside the attempt.
   @periods 4
 
   # The free processes that a dial needs, with some to spare.
@@ -75,8 +77,10 @@ defmodule NativeGossip.Topology.Connector do
   Returns the outcome if this message ends an attempt. The caller must then call `forget/2`, or
   the :DOWN of a task that has succeeded would count as a failure.
 
-  A task that is overdue is killed here, and ends when its :DOWN arrives. After `:drained`, which
-  `NativeGossip.drain/1` sends, no attempt begins.
+  A task that is overdue is killed here, and ends when its :DOWN arrives. If it hung for good, as
+  in net_kernel or in a telemetry handler, the core would never ask for that node again.
+
+  After `:drained`, which `NativeGossip.drain/1` sends, no attempt begins.
   """
   @spec handle(t, message :: term) :: {{:connected | :unreachable, node} | :ignore, t}
   def handle(connector, {:overdue, %Task{pid: pid}}) do
