@@ -11,7 +11,8 @@ defmodule NativeGossip.Dev.Isolation do
   @inherited ~w(ERL_EPMD_ ERL_INET RELEASE_ GOSSIP_)
 
   # Every VM that we start takes arguments from these.
-  @arguments ~w(ERL_AFLAGS ERL_FLAGS ERL_ZFLAGS ELIXIR_ERL_OPTIONS)
+  @arguments ~w(ERL_AFLAGS ERL_FLAGS ERL_ZFLAGS ELIXIR_ERL_OPTIONS) ++
+               ["ERL_OTP#{System.otp_release()}_FLAGS"]
 
   @doc """
   Chooses the cookie of this run, and removes the user's own settings from the environment that
