@@ -77,8 +77,9 @@ defmodule NativeGossip.Topology.Connector do
   Returns the outcome if this message ends an attempt. The caller must then call `forget/2`, or
   the :DOWN of a task that has succeeded would count as a failure.
 
-  A task that is overdue is killed here, and ends when its :DOWN arrives. If it hung for good, as
-  in net_kernel or in a telemetry handler, the core would never ask for that node again.
+  A task that is overdue is killed here, and ends when its :DOWN arrives. Otherwise a task that
+  hangs in net_kernel or in a telemetry handler would keep the core from ever asking for that node
+  again.
 
   After `:drained`, which `NativeGossip.drain/1` sends, no attempt begins.
   """

@@ -292,9 +292,9 @@ defmodule NativeGossip.Output.Findings.Table do
     {:global_stuck, :warning, [],
      "`global` keeps waiting for {node}, so nodes lack each other's names, and a singleton " <>
        "may run twice",
-     "#{overload()}. If one is near its process limit, raise that with the flag +P, and if " <>
-       "a function hangs while it resolves a name conflict, restart its node. As a last " <>
-       "resort, restart either node, which cures a disconnect right at :nodeup"},
+     "#{overload()}. Raise +P on a node near its process limit, and restart one where a " <>
+       "function hangs while it resolves a name conflict. As a last resort, restart either " <>
+       "node: `global` can hang if an application disconnects a new peer"},
     {:mnesia_apart, :warning, [],
      "{node} is connected and in this node's Mnesia schema, but Mnesia doesn't run on both " <>
        "together",
