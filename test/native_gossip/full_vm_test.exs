@@ -172,8 +172,9 @@ defmodule NativeGossip.FullVmTest do
     calls = fn :ok -> elem(:erlang.trace_info(dial, :call_count), 1) end
 
     # At first, there isn't even room for the process that runs the callbacks.
-    full = for free <- [0, 3, 0], do: calls.(leaving.(free, fn -> attempt.(:"gone@127.0.0.1") end))
-    {full, calls.(attempt.(:"gone@127.0.0.1"))}
+    gone = :"gone@127.0.0.1"
+    full = for free <- [0, 3, 0], do: calls.(leaving.(free, fn -> attempt.(gone) end))
+    {full, calls.(attempt.(gone))}
     """
 
     assert run(context, @attempt <> code) == {[0, 0, 0], 1}
