@@ -124,7 +124,8 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
   defp missing_peers(%{status: status} = snapshot) do
     names = for peer <- snapshot.peers, missing?(peer, snapshot), do: peer.name
 
-    if names != [] and not callback_may_choose?(snapshot) and Otp.Global.takes_part?(node()) do
+    if names != [] and not callback_may_choose?(snapshot.entry.cluster, status.findings) and
+         Otp.Global.takes_part?(node()) do
       others = Words.list(names, &Words.node_name/1)
       problem = "topology #{inspect(status.topology)} hears #{others}, but isn't connected there"
       {:error, join([problem | causes(status)])}
@@ -133,10 +134,9 @@ defmodule NativeGossip.Diagnosis.DeployCheck do
 
   # A custom `connect` may leave nodes out on purpose too. But while a callback is overdue, it
   # isn't asked about them at all.
-  @spec callback_may_choose?(snapshot :: map) :: boolean
-  defp callback_may_choose?(%{entry: entry, status: status}) do
-    not Entry.builtin_connect?(entry.cluster) and
-      not Enum.any?(status.findings, &(&1.code == :callback_slow))
+  @spec callback_may_choose?(Cluster.Strategy.State.t(), [NativeGossip.Finding.t()]) :: boolean
+  defp callback_may_choose?(cluster, findings) do
+    not Entry.builtin_connect?(cluster) and not Enum.any?(findings, &(&1.code == :callback_slow))
   end
 
   # Anyone can send unsigned heartbeats, so a stranger's mustn't fail a deploy.
