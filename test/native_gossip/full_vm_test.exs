@@ -20,15 +20,14 @@ defmodule NativeGossip.FullVmTest do
 
   hog = fn -> NativeGossip.Otp.or_else(nil, fn -> spawn(Process, :sleep, [:infinity]) end) end
 
+  stop = fn pid ->
+    monitor = Process.monitor(pid)
+    Process.exit(pid, :kill)
+    receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
+  end
+
   leaving = fn free, function ->
     {spare, hogs} = hog |> Stream.repeatedly() |> Enum.take_while(& &1) |> Enum.split(free)
-
-    stop = fn pid ->
-      monitor = Process.monitor(pid)
-      Process.exit(pid, :kill)
-      receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
-    end
-
     Enum.each(spare, stop)
     tap(function.(), fn _result -> Enum.each(hogs, stop) end)
   end
@@ -153,11 +152,11 @@ defmodule NativeGossip.FullVmTest do
     :ok = Beam.call(beam, Inside, :start_cluster, [[lan: spec]])
   end
 
-  # Makes one attempt, and returns when it has ended.
-  @attempt """
-  attempt = fn node ->
-    send(entry.strategy, {:gossip_peer, node})
-    busy? = fn _ -> :sys.get_state(entry.strategy).connections.connector.attempts != %{} end
+  @attempts """
+  connector = fn -> :sys.get_state(entry.strategy).connections.connector end
+
+  await_attempts = fn ->
+    busy? = fn _ -> connector.().attempts != %{} end
     Stream.interval(10) |> Stream.take_while(busy?) |> Stream.run()
   end
   """
@@ -171,14 +170,38 @@ defmodule NativeGossip.FullVmTest do
     :erlang.trace_pattern(dial, true, [:call_count])
     calls = fn :ok -> elem(:erlang.trace_info(dial, :call_count), 1) end
 
+    attempt = fn ->
+      send(entry.strategy, {:gossip_peer, :"gone@127.0.0.1"})
+      await_attempts.()
+    end
+
     # At first, there isn't even room for the process that runs the callbacks.
-    gone = :"gone@127.0.0.1"
-    full = for free <- [0, 3, 0], do: calls.(leaving.(free, fn -> attempt.(gone) end))
-    {full, calls.(attempt.(gone))}
+    full = for free <- [0, 3, 0], do: calls.(leaving.(free, attempt))
+    {full, calls.(attempt.())}
     """
 
-    assert run(context, @attempt <> code) == {[0, 0, 0], 1}
+    assert run(context, @attempts <> code) == {[0, 0, 0], 1}
     assert Beam.call(a, Process, :whereis, [:net_kernel]) == kernel
+  end
+
+  test "a call that waits fails if no process can replace a dead one", %{a: a} = context do
+    join_with_connect(a, {Topology, :ask, [{:unregistered, a.name}]})
+
+    code = """
+    for node <- [:"x@127.0.0.1", :"y@127.0.0.1"], do: send(entry.strategy, {:gossip_peer, node})
+    {runner, _monitor} = connector.().queue.runner
+    :sys.suspend(entry.strategy)
+    stop.(runner)
+
+    leaving.(0, fn ->
+      :sys.resume(entry.strategy)
+      await_attempts.()
+    end)
+
+    connector.().queue.waiting
+    """
+
+    assert run(context, @attempts <> code) == []
   end
 
   test "a round of lookups that only has room for some is repeated", context do
