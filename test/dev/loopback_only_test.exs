@@ -5,10 +5,8 @@ defmodule NativeGossip.Dev.LoopbackOnlyTest do
   @moduletag :linux
   @moduletag skip: NativeGossip.Test.Requirement.netns()
 
-  defp check(command) do
-    env = [{"CARGO_NET_OFFLINE", "true"}]
-    System.cmd(Path.expand("bin/loopback-only"), command, env: env, stderr_to_stdout: true)
-  end
+  defp check(command),
+    do: System.cmd(Path.expand("bin/loopback-only"), command, stderr_to_stdout: true)
 
   defp shell(script), do: check(["bash", "-c", script])
 
